@@ -21,6 +21,7 @@ from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.channels.results import Channel, ChannelWallet
 from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
+from assent._client.held_programs import check_not_held
 from assent._client.holdings import Balance, HistoryEntry, Utxo
 from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
@@ -196,6 +197,8 @@ class Wallet(WalletAccess):
             return keyed_address(self._progress, datadir, self.name, key, label, sync=sync, for_program=True)[
                 0
             ]
+        with opened(datadir, "client") as party:
+            check_not_held(wallets_of_client(party), self._wallet.wallet_id)
         new = new_address(self._progress, datadir, self.name, sync=sync)
         if label:
             set_label(datadir, self._wallet, new.address, label)

@@ -20,7 +20,7 @@ from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import LabelImport, Labels, canonical_ref, label_type
+from cluster.io.walletdb.labels import LabelImport, canonical_ref, label_type
 from cluster.protocol.inputs.text import lines_of
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import script_to_address
@@ -61,8 +61,8 @@ def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: 
             raise
         return _label_transaction(datadir, wallet, txid, text)
     address = script_to_address(script, wallet.public.network) or ref
-    with WalletDb.opened(datadir, wallet) as book:
-        Labels(book).put("addr", address, text)
+    with _opened(datadir, wallet) as opened:
+        opened.labels.put("addr", address, text)
     return Label("addr", address, text)
 
 
@@ -96,8 +96,9 @@ def _label_transaction(datadir: DataDir, wallet: Wallet, txid: str, text: str) -
 
 
 def _label_coin(datadir: DataDir, wallet: Wallet, outpoint: str, text: str, *, frozen: bool | None) -> Label:
-    with WalletDb.opened(datadir, wallet) as book:
-        labels, warnings = Labels(book), _coin_warnings(book, outpoint)
+    with _opened(datadir, wallet) as opened:
+        book, labels = opened.book, opened.labels
+        warnings = _coin_warnings(book, outpoint)
         labels.put("output", outpoint, text, spendable=None if frozen is None else not frozen)
         if frozen is False:
             RefusedCoins(book).store({coin_of(outpoint, "the coin to thaw"): Objection.NONE})

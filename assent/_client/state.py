@@ -214,6 +214,7 @@ def open_wallet(
         ledger = wallet.ledger
         with ledger.locked():  # this also indexes the records
             migrate_old_tables(ledger, known.wallet, progress)
+            ledger.labels.record_missing()
         if ledger.labels.were_lost():
             progress(LabelsLost(str(ledger.labels.marker)))
         yield wallet

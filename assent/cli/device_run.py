@@ -16,6 +16,7 @@ from assent.cli.process_log import with_log_format
 from assent.cli.service_configure import configure
 from assent.cli.service_install import service_install
 from assent.cli.service_openapi import openapi
+from assent.cli.service_resume import resume
 from assent.events import Event, Level
 from assent.log import FORMAT_VARIABLE, Log
 from cluster.errors import ConfigError, StateError
@@ -61,6 +62,7 @@ def service() -> None:
 service.add_command(configure)
 service.add_command(service_install)
 service.add_command(openapi)
+service.add_command(resume)
 
 
 @service.command("run")

@@ -19,6 +19,7 @@ from assent._client.tokens.tokens import (
     create_token,
 )
 from assent._client.tokens.use import TokenInfo, list_tokens, token_info
+from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.money.table import table
@@ -77,8 +78,25 @@ def token() -> None:
     metavar="N",
     help="How many of its payments may wait to be drafted.",
 )
+@click.option(
+    "--max-unpaid",
+    type=int,
+    metavar="N",
+    help="How many unpaid addresses it may take after the wallet's last paid one (default: 3/4 of the gap limit).",
+)
+@click.option(
+    "--expires", metavar="DURATION", help="How long it is valid, such as 90d (default: until revoked)."
+)
 def token_create(
-    call: Call, *, name: str, scopes: tuple[str, ...], wallet: str | None, max_unsigned: int, max_queued: int
+    call: Call,
+    *,
+    name: str,
+    scopes: tuple[str, ...],
+    wallet: str | None,
+    max_unsigned: int,
+    max_queued: int,
+    max_unpaid: int | None,
+    expires: str | None,
 ) -> None:
     """Create a token and print it, only this once.
 
@@ -87,9 +105,10 @@ def token_create(
     \b
     Examples:
       TOKEN=$(assent token create shop --scope read,receive)
-      assent token create payouts --scope read --scope pay --max-unsigned 20
+      assent token create payouts --scope read --scope pay --max-unsigned 20 --expires 90d
     """
-    order = TokenOrder(name, _scopes(scopes), wallet, max_unsigned, max_queued)
+    life_s = None if expires is None else duration_s(expires, "--expires")
+    order = TokenOrder(name, _scopes(scopes), wallet, max_unsigned, max_queued, max_unpaid, life_s)
 
     def check(party: Party) -> None:
         check_token_order(party, order)
@@ -166,6 +185,8 @@ def _advice(info: TokenInfo) -> Iterator[str]:
     yield f"Created the token {info.name} ({info.id[:8]}) for {wallets}. It cannot be shown again."
     yield "Whoever has it and can reach the wallet service can"
     yield from (f"  - {_THIEF_CAN[scope]}" for scope in info.scopes)
+    if info.expires_ms is not None:
+        yield f"It expires at {date_of(info.expires_ms)}; give the program a new token before then."
     yield f"If it leaks, run `assent token revoke {info.name}`."
 
 
@@ -175,7 +196,11 @@ def _table(tokens: Sequence[TokenInfo]) -> str:
 
 
 def _row(info: TokenInfo) -> tuple[str, ...]:
-    status = "valid" if info.revoked_ms is None else f"revoked {date_of(info.revoked_ms)}"
+    status = "valid"
+    if info.revoked_ms is not None:
+        status = f"revoked {date_of(info.revoked_ms)}"
+    elif info.expires_ms is not None:
+        status = f"{'expired' if info.is_expired else 'valid until'} {date_of(info.expires_ms)}"
     return (
         info.name,
         info.id[:8],

@@ -14,7 +14,7 @@ __all__ = ["Failure", "RequestFailed", "failure_of"]
 
 _CODES_BY_STATUS = {
     400: ("invalid-body", "invalid-query", "invalid-cursor"),
-    401: ("missing-token", "invalid-token", "token-revoked"),
+    401: ("missing-token", "invalid-token", "token-revoked", "token-expired"),
     403: ("missing-scope", "not-your-payment"),
     404: ("unknown-route", "unknown-wallet", "unknown-payment", "unknown-channel", "unknown-invoice"),
     405: ("wrong-method",),
@@ -32,11 +32,12 @@ _CODES_BY_STATUS = {
         "nothing-to-cancel",
         "wallet-incomplete",
         "wallet-moved",
+        "programs-held",
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),
     422: ("no-channel-wallet",),
-    429: ("rate-limited", "too-many-queued", "too-many-unsigned"),
+    429: ("rate-limited", "too-many-queued", "too-many-unsigned", "too-many-unpaid"),
     503: (
         "backend-unreachable",
         "channel-host-unreachable",

@@ -162,7 +162,9 @@ class Handlers:
         """Return the address of a key."""
         key, label = call.given.key, call.given.label
         new, is_new = await self._writes.run(
-            call.wallet, call.token, lambda wallet: address_for_key(_party(wallet), wallet, key, label)
+            call.wallet,
+            call.token,
+            lambda wallet: address_for_key(_party(wallet), wallet, key, label, token=call.token),
         )
         return Reply(bodies.AddressReply(new.address, new.index, new.theft), 201 if is_new else 200)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -16,6 +16,7 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
 from assent.phone import reports
+from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
 from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
@@ -30,6 +31,7 @@ from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import (
     GetLightning,
@@ -62,6 +64,9 @@ _AboutWallet = _Reading | _Receiving | _Instructing | payloads.QuoteFees
 _MAX_LABELLED = 32
 """How many of its latest addresses a device may label."""
 
+_MAX_RELABELS = 50
+"""How often a device may label one address, since each time adds a record."""
+
 _MAX_RESULT_BYTES = MAX_RELAYED_BYTES - 1024
 """The largest result that still fits into a message once it is signed."""
 
@@ -89,6 +94,7 @@ class PhoneWalletService:
     _quotes: Tokens[None] = field(default_factory=Tokens)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
     _handed: dict[tuple[bytes, str], deque[int]] = field(default_factory=dict)
+    _relabels: Counter[tuple[bytes, int]] = field(default_factory=Counter)
 
     def answer(self, message: bytes) -> bytes:
         """Return the signed answer to a device's request. Raise AuthenticationError if it is not authentic.
@@ -115,6 +121,8 @@ class PhoneWalletService:
             return self._lane(sender, request.wallet_id)
         if isinstance(wish, payloads.GetPrice):
             return reports.price(self.datadir)
+        if isinstance(wish, GetNodeAlarms):
+            return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
         if isinstance(wish, GetChannels):
             return channels_shown(self.datadir, self.keys) if self._may_look(sender) else ChannelsShown(())
         if isinstance(wish, InvoiceWishes):
@@ -253,6 +261,9 @@ class PhoneWalletService:
         if (taken := self._addresses.find(wallet, device, wish.token)) is None:
             if wish.index not in self._handed_to(wallet, device):
                 raise Refused("this address was not handed to this device lately", code="not-own-address")
+            self._relabels[wallet.ledger.wallet_id, wish.index] += 1
+            if self._relabels[wallet.ledger.wallet_id, wish.index] > _MAX_RELABELS:
+                raise Refused("this address was labelled too often; take a new one", code="not-own-address")
             taken = payloads.AddressTaken(wish.index)
             self._addresses.update(wallet, device, wish.token, taken)
             wallet.labels.put("addr", wallet.book.wallet.address(WalletPath(RECEIVE, wish.index)), wish.label)

@@ -26,6 +26,7 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.own import ProgramsHeld, ProgramsResumed
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import meant
@@ -101,6 +102,10 @@ class ClientWallets:
     proposed: dict[bytes, Proposed] = field(default_factory=dict)
     hosts: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
     """By wallet id, the time and the identity of the newest change of a channel wallet's host."""
+    has_forgotten: bool = False
+    """True for a client that was recovered or replaces another."""
+    resumed: set[bytes] = field(default_factory=set)
+    """The ids of the wallets that programs may use all the same."""
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
@@ -210,8 +215,17 @@ class ClientWallets:
                 self.of_wallet(wallet_id).apply(entry)
             case HostNamed(since_ms=since_ms, host=host):
                 self.hosts[wallet_id] = max((since_ms, host), self.hosts.get(wallet_id, (0, b"")))
+            case _:
+                self._apply_use(entry, wallet_id)
+
+    def _apply_use(self, entry: Body, wallet_id: bytes) -> None:
+        match entry:
             case FinalRecord() | UsedRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
+            case ProgramsHeld():
+                self.has_forgotten = True
+            case ProgramsResumed():
+                self.resumed.add(wallet_id)
 
     def _put_last(self, finished: Proposed) -> None:
         """Move a newly created wallet to the end of `proposed`. If two wallets share a name, the earlier keeps it."""

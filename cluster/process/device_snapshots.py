@@ -16,6 +16,7 @@ from cluster.protocol.records.journal import (
     RequestRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.own import LabelRecord
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -51,6 +52,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | FinalRecord
         | AddressRecord
         | AddressKeyRecord
+        | LabelRecord
         | PaymentRecord
         | PaymentLinkRecord
         | QueuedRecord

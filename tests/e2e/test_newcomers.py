@@ -17,9 +17,11 @@ from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 
+from assent import Wallet
 from assent._client.members.boards import known_members
 from assent._device.members.voters import NodeVoter
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.errors import Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.wallets.backup import read_backup
 
@@ -233,5 +235,8 @@ def test_the_survivors_replace_a_lost_coordinator_and_client_and_pay(office: Off
     cluster.run("eve", "member", "import", file).need()
 
     office.until(lambda: has_wallet("desk"))
+    with pytest.raises(Refused, match="assent service resume"):
+        Wallet.open(cluster.datadir("desk")).new_address(key="order-1")
+    cluster.run("desk", "service", "resume", "--next-index", "40", "--forget-keys").need()
     office.pays("desk", "rent", "ann", "eve")
     assert not list(cluster.root.glob("*/regtest/new-coordinator"))

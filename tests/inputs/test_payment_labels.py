@@ -11,6 +11,9 @@ from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
 from cluster.errors import Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import Labels
 
 PAY = ("pay", MINER, "30_000sat", "--fee")
 
@@ -156,9 +159,11 @@ def is_warned(pocket, *words):
     return "no coin is frozen any more" in pocket.capsys.readouterr().err
 
 
-def test_a_lost_database_is_reported_until_the_labels_are_back(pocket):
-    pocket("label", pocket("coins")["coins"][0]["coin"], "--freeze")
-    pocket("labels", "--out", "saved.jsonl")
+def test_labels_that_only_a_lost_database_had_are_reported_until_they_are_back(pocket):
+    coin = pocket("coins")["coins"][0]["coin"]
+    Path("saved.jsonl").write_text(f'{{"type": "output", "ref": "{coin}", "spendable": false}}')
+    with WalletDb.opened(DataDir(Path("client"), "regtest"), pocket.wallet) as book:
+        Labels(book).put("output", coin, "", spendable=False)
     assert not is_warned(pocket, "balance")
     lose_database(pocket)
     assert is_warned(pocket, "balance")

@@ -18,6 +18,10 @@ from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
+from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.charter import LeafPlan
 from taproot import OutPoint, WalletPath
@@ -109,12 +113,22 @@ def a_home(
         return home
 
 
+def _remove_labels() -> None:
+    """Keep the labels of an earlier test from coming back from the record log."""
+    with opened(DataDir(Path("client"), "regtest")) as party:
+        labels = [(read(record), record.wallet_id) for record in party.records if record.kind == "label"]
+        named = {(entry.kind, entry.ref, wallet_id) for entry, wallet_id in labels}
+        party.append([note(LabelRecord(0, kind, ref, "", None), wallet_id) for kind, ref, wallet_id in named])
+
+
 class Pocket:
     """A client on an in-memory chain. Call it to run a command and get the JSON result; `said` holds stderr."""
 
     def __init__(self, home: Home, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         """Start on a new chain. `home` may be shared with earlier tests."""
         patch.chdir(home.datadir.root.parent)
+        if any(Path("client/regtest").glob("has-labels-*")):
+            _remove_labels()
         for known in [*Path("client/regtest").glob("coins-*"), *Path("client/regtest").glob("has-labels-*")]:
             known.unlink(missing_ok=True)  # closing a database deletes its -wal and -shm files
         self._laid_down = len(home.world.seats["client"].disk)

@@ -12,7 +12,8 @@ import time
 from msgspec import Struct
 
 from assent._client.addresses.lanes import receiving_lane, start_lane, stored_history
-from assent._client.payment_state.address_keys import index_of_key
+from assent._client.held_programs import check_not_held
+from assent._client.payment_state.address_keys import count_of_token, index_of_key
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
 from assent._client.wallets import require_complete, running_wallet
@@ -20,21 +21,24 @@ from assent.events import Progress
 from cluster.admin.facts import address_window
 from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import NO_REQUEST, Proposed
-from cluster.errors import ChainError, UsageError
+from cluster.errors import ChainError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import MAX_LABEL_CHARS
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.messages.tails import ADDRESS_TOKEN, TAIL_REVISION, TOKEN_MAX_UNPAID
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
+from cluster.protocol.records.tokens import TokenRecord
 from taproot import RECEIVE, PublicWallet, WalletPath
 
 __all__ = [
     "NewAddress",
     "address_at",
     "address_for_key",
+    "gap_start",
     "hand_out_address",
     "keyed_address",
     "last_address",
@@ -112,14 +116,22 @@ def new_address(
 
 
 def address_for_key(
-    party: Party, wallet: SyncedWallet, key: str, label: str = "", *, for_program: bool = True
+    party: Party,
+    wallet: SyncedWallet,
+    key: str,
+    label: str = "",
+    *,
+    for_program: bool = True,
+    token: TokenRecord | None = None,
 ) -> tuple[NewAddress, bool]:
     """Return the receiving address that has this key, and True if this call handed it out. This uses no network.
 
     `wallet` must have been opened with `party`. The address gets `label` unless it has one. With `for_program`, the
     last tenth of the gap limit is not used, so that a stolen token cannot leave this client without addresses.
+    The address counts against the limit of `token`.
 
     Raises:
+        Refused: programs must wait for the owner, or the token has too many unpaid addresses.
         ChainError: the wallet was recovered or imported and never synced, so any address may have been paid.
         UsageError: the key or the label is invalid, or a new address would be a moved wallet's or beyond the gap limit.
         AuthenticationError: this device has been removed.
@@ -129,9 +141,9 @@ def address_for_key(
     _check_not_removed(party)
     with wallet.ledger.locked():
         known = _known_address(party, wallet, key)
-        new = known or _hand_out_for_key(party, wallet, key, for_program=for_program)
-    if label and not wallet.labels.get("addr", new.address):
-        wallet.labels.put("addr", new.address, label)
+        new = known or _hand_out_for_key(party, wallet, key, token, for_program=for_program)
+        if label and not wallet.labels.get("addr", new.address):
+            wallet.labels.put("addr", new.address, label)
     return new, known is None
 
 
@@ -249,9 +261,14 @@ def _known_address(party: Party, wallet: SyncedWallet, key: str) -> NewAddress |
     return NewAddress(wallet.book.wallet.address(WalletPath(RECEIVE, index)), index, theft=theft)
 
 
-def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_program: bool) -> NewAddress:
-    entry, book = wallets_of_client(party).of_wallet(wallet.ledger.wallet_id), wallet.book
+def _hand_out_for_key(
+    party: Party, wallet: SyncedWallet, key: str, token: TokenRecord | None, *, for_program: bool
+) -> NewAddress:
+    wallets, book = wallets_of_client(party), wallet.book
+    entry = wallets.of_wallet(wallet.ledger.wallet_id)
     _check_may_hand_out(party, entry)
+    if for_program:
+        check_not_held(wallets, wallet.ledger.wallet_id)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and _is_imported(entry):
         raise ChainError(
@@ -266,8 +283,12 @@ def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_progr
         _next_index(party, entry, book),
         wallet.ledger.now_ms(),
     )
-    address = _address_within_gap(complete.public, index, _gap_start(entry, book))
-    wallet.ledger.append([AddressRecord(now_ms, index), AddressKeyRecord(now_ms, key, index)])
+    address = _address_within_gap(complete.public, index, gap_start(entry, book))
+    keyed = AddressKeyRecord(now_ms, key, index)
+    if token is not None:
+        _check_token_has_some_left(party, entry, book, token)
+        keyed = ADDRESS_TOKEN.put(keyed, token.id, [TAIL_REVISION])
+    wallet.ledger.append([AddressRecord(now_ms, index), keyed])
     why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
     return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
 
@@ -279,11 +300,23 @@ def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
 
 def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: str) -> None:
     wallet = require_complete(entry.wallet)
-    unpaid, limit = _next_index(party, entry, book) - _gap_start(entry, book), wallet.public.gap_limit
+    unpaid, limit = _next_index(party, entry, book) - gap_start(entry, book), wallet.public.gap_limit
     if unpaid >= limit - limit // 10:
         raise UsageError(
             f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; {advice}",
             code="index-beyond-gap",
+        )
+
+
+def _check_token_has_some_left(party: Party, entry: Proposed, book: WalletDb, token: TokenRecord) -> None:
+    """Count only the addresses above the last paid one, so that a shop's abandoned orders do not add up."""
+    if (limit := TOKEN_MAX_UNPAID.get(token)) is None:
+        return
+    limit = limit or max(1, book.wallet.gap_limit * 3 // 4 // receiving_lane(party, entry).count)
+    if count_of_token(book, token.id, gap_start(entry, book)) >= limit:
+        raise Refused(
+            f"this token already has {limit:,} unpaid addresses in a row; {_GAP_ADVICE}",
+            code="too-many-unpaid",
         )
 
 
@@ -307,13 +340,14 @@ def _warning(book: WalletDb, why_unsynced: str) -> str:
 def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
     """Record that the address at `index` is handed out, and return it."""
     wallet = require_complete(entry.wallet)
-    address = _address_within_gap(wallet.public, index, _gap_start(entry, book))
+    address = _address_within_gap(wallet.public, index, gap_start(entry, book))
     if index >= entry.next_address:
         party.append_records(AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
     return address
 
 
-def _gap_start(entry: Proposed, book: WalletDb) -> int:
+def gap_start(entry: Proposed, book: WalletDb) -> int:
+    """Return the index from which unpaid addresses count against the gap limit."""
     used = require_complete(entry.wallet).next_receive
     if entry.lane is not None and used == entry.lane.start:
         used = 0  # a lane's start lies above unpaid addresses, and no other device scans from there

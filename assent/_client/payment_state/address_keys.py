@@ -8,18 +8,29 @@ from __future__ import annotations
 from sqlite3 import Connection
 
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.tails import ADDRESS_TOKEN
 from cluster.protocol.records.payments import AddressKeyRecord
 
-__all__ = ["ADDRESS_KEY_TABLE", "index_address_key", "index_of_key", "key_of_address"]
+__all__ = ["ADDRESS_KEY_TABLE", "count_of_token", "index_address_key", "index_of_key", "key_of_address"]
 
-ADDRESS_KEY_TABLE = (
-    "CREATE TABLE IF NOT EXISTS address_key (place INTEGER PRIMARY KEY, key TEXT UNIQUE) STRICT;"
-)
+ADDRESS_KEY_TABLE = """
+CREATE TABLE IF NOT EXISTS address_key (place INTEGER PRIMARY KEY, key TEXT UNIQUE) STRICT;
+CREATE TABLE IF NOT EXISTS token_address (place INTEGER PRIMARY KEY, token BLOB) STRICT;
+"""
 
 
 def index_address_key(db: Connection, entry: AddressKeyRecord) -> None:
     """Apply a record of the log. A later record changes neither a key's address nor an address's key."""
     db.execute("INSERT OR IGNORE INTO address_key VALUES (?, ?)", (entry.index, entry.key))
+    if (token_id := ADDRESS_TOKEN.get(entry)) is not None:
+        db.execute("INSERT OR IGNORE INTO token_address VALUES (?, ?)", (entry.index, token_id))
+
+
+def count_of_token(book: WalletDb, token_id: bytes, first_index: int) -> int:
+    """Return how many receiving addresses from `first_index` on were handed to a token."""
+    return book.scalar(
+        "SELECT count(*) FROM token_address WHERE place >= ? AND token = ?", first_index, token_id
+    )
 
 
 def index_of_key(book: WalletDb, key: str) -> int | None:

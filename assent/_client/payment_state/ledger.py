@@ -62,7 +62,8 @@ class Ledger:
 
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
         self.book, self.wallet_id, self.party = book, wallet_id, party
-        self.index, self.swaps, self.labels = PaymentIndex(book), Swaps(book), Labels(book)
+        self.index, self.swaps = PaymentIndex(book), Swaps(book)
+        self.labels = Labels(book, None if party is None else self)
         self.refused = RefusedCoins(book)
         self.tip: int | None = None
         self.extent = Extent.ALL

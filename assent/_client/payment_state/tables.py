@@ -12,6 +12,7 @@ from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_a
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
+from cluster.io.walletdb.labels import index_label, mark_labels_unrecorded
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, Request
 from cluster.protocol.records.journal import (
@@ -22,6 +23,7 @@ from cluster.protocol.records.journal import (
     UsedRecord,
 )
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.own import LabelRecord
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -99,7 +101,7 @@ TABLES = (
 
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
-    *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
+    *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *("channel_payment", "own_invoice", "payment_link", "payment_intent", "retry_elsewhere"),
 )
 
@@ -117,7 +119,7 @@ _PAYMENT_KINDS = frozenset(
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
-    *("address", "address-key", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
+    *("address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
 }
 
 
@@ -125,6 +127,7 @@ def clear(db: Connection) -> None:
     """Empty the tables, so that the record log is indexed from its start."""
     for table in _REBUILT:
         db.execute(f"DELETE FROM {table}")  # noqa: S608
+    mark_labels_unrecorded(db)
     db.execute("INSERT INTO payment_log VALUES (1, 0, zeroblob(32), 0, 0, 0, 0)")
     db.execute("INSERT OR IGNORE INTO new_spend SELECT by FROM spend")
 
@@ -189,6 +192,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
                 _index_stop(db, stop, encode(stop), is_restored=is_restored)
         case PaymentLinkRecord():
             index_link(db, entry)
+        case LabelRecord():
+            index_label(db, entry)
         case AddressKeyRecord():
             index_address_key(db, entry)
         case _:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from assent._client.held_programs import check_not_held
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status, life_ms
 from assent._client.payment_state.reporting import Reporter
@@ -25,6 +26,7 @@ from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
+from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.log import Body
@@ -168,6 +170,7 @@ class _Intake:
         order, token = submission.order, submission.token
         if token is not None:
             _check_not_revoked(self._wallet, token)
+            check_not_held(self._client_wallets, self._wallet.ledger.wallet_id)
         if order.invoice is not None:
             self._need_channels().check_wallet(self._wallet)
         self._check_retried(order, token)
@@ -276,6 +279,10 @@ class _Intake:
                 f"{sats(needed_sats - left_sats)} more needed",
                 code="insufficient-funds",
             )
+
+    @cached_property
+    def _client_wallets(self) -> ClientWallets:
+        return self._wallet.ledger.client_wallets()
 
     @cached_property
     def _free_sats(self) -> int:

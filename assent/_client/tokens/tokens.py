@@ -30,6 +30,7 @@ from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
 from cluster.protocol.requests.instructions import is_instruction, sign_instruction
@@ -44,6 +45,7 @@ __all__ = [
     "TokenStore",
     "check_token_order",
     "create_token",
+    "has_expired",
     "read_tokens",
     "reissue_tokens",
     "revoke_token",
@@ -54,6 +56,7 @@ MAX_QUEUED = 20_000
 """A token's default limits on its payments that wait for a signature, and on those that wait to be drafted."""
 
 _HIGHEST_LIMIT = 1_000_000
+_LONGEST_LIFE_S = 3_650 * 86_400
 _ID_BYTES = 16
 _TEXT = re.compile(r"assent_([0-9a-f]{32})_([0-9a-f]{64})")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
@@ -62,13 +65,19 @@ _ID_PREFIX = re.compile(r"[0-9a-f]{8,32}")
 
 @dataclass(frozen=True, slots=True)
 class TokenOrder:
-    """The token to create. `wallet` is a wallet's name, or None for all. Raises UsageError if a value is invalid."""
+    """The token to create. Raises UsageError if a value is invalid.
+
+    `wallet` is a wallet's name, or None for all. Without `life_s` it never expires. Without `max_unpaid`, its unpaid
+    addresses may fill three quarters of the gap limit.
+    """
 
     name: str
     scopes: Collection[Scope]
     wallet: str | None = None
     max_unsigned: int = MAX_UNSIGNED
     max_queued: int = MAX_QUEUED
+    max_unpaid: int | None = None
+    life_s: int | None = None
 
     def __post_init__(self) -> None:
         if not _NAME.fullmatch(self.name) or _ID_PREFIX.fullmatch(self.name):
@@ -81,7 +90,10 @@ class TokenOrder:
             raise UsageError("the name of the token's wallet is empty", code="unknown-wallet")
         if not self.scopes:
             raise UsageError(f"a token needs at least one scope ({', '.join(Scope)})", code="invalid-scope")
-        if not all(1 <= limit <= _HIGHEST_LIMIT for limit in (self.max_unsigned, self.max_queued)):
+        if self.life_s is not None and not 1 <= self.life_s <= _LONGEST_LIFE_S:
+            raise UsageError("a token must expire within 3,650 days, or never", code="invalid-duration")
+        limits = (self.max_unsigned, self.max_queued, self.max_unpaid)
+        if not all(limit is None or 1 <= limit <= _HIGHEST_LIMIT for limit in limits):
             raise UsageError(
                 f"a token's limits must be between 1 and {_HIGHEST_LIMIT:,}", code="invalid-token-limit"
             )
@@ -129,6 +141,9 @@ def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewTo
         max_queued=order.max_queued,
         instruction=None,
     )
+    unsigned = TOKEN_MAX_UNPAID.put(unsigned, order.max_unpaid or 0, [TAIL_REVISION])
+    if order.life_s is not None:
+        unsigned = TOKEN_EXPIRES.put(unsigned, unsigned.at_ms + order.life_s * 1000, [TAIL_REVISION])
     record = _signed(party, keys, unsigned)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
@@ -168,7 +183,7 @@ class TokenStore:
         must not hold it.
 
         Raises:
-            AuthenticationError: `invalid-token`, or `token-revoked` for the exact text of a revoked token.
+            AuthenticationError: `invalid-token`, or for the exact text of a token, `token-revoked` or `token-expired`.
             StateError: the tokens have changed and cannot be read, so none is accepted.
         """
         return self._check(text, self._tokens)
@@ -183,11 +198,7 @@ class TokenStore:
             token = tokens().get(token_id)
             expected = token.record.secret_hash if token else bytes(32)
             if hmac.compare_digest(_secret_hash(token_id, secret), expected) and token:
-                if token.revoked_ms is None:
-                    return token.record
-                raise AuthenticationError(
-                    "this token was revoked; create another with `assent token create`", code="token-revoked"
-                )
+                return _valid(token)
         raise AuthenticationError(
             "the token is not valid; use the text that `assent token create` printed", code="invalid-token"
         )
@@ -238,6 +249,21 @@ def read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
     party.append_records(*(TokenRevokedRecord(now_ms, token_id) for token_id in sorted(unrecorded)))
     revoked |= dict.fromkeys(unrecorded, now_ms)
     return [StoredToken(record, revoked.get(record.id)) for record in created.values()]
+
+
+def has_expired(record: TokenRecord) -> bool:
+    """Return True if a token's time is over. The payments that it has started go on."""
+    expires_ms = TOKEN_EXPIRES.get(record)
+    return expires_ms is not None and _now_ms() >= expires_ms
+
+
+def _valid(token: StoredToken) -> TokenRecord:
+    advice = "create another with `assent token create`"
+    if token.revoked_ms is not None:
+        raise AuthenticationError(f"this token was revoked; {advice}", code="token-revoked")
+    if has_expired(token.record):
+        raise AuthenticationError(f"this token has expired; {advice}", code="token-expired")
+    return token.record
 
 
 def _find(tokens: list[StoredToken], name: str) -> StoredToken:

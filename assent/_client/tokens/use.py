@@ -5,18 +5,22 @@ from __future__ import annotations
 from msgspec import Struct
 
 from assent._client.records import wallets_of_client
-from assent._client.tokens.tokens import StoredToken, read_tokens
+from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
 from cluster.devices.client_wallets import ClientWallets
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.protocol.messages.tails import TOKEN_EXPIRES, TOKEN_MAX_UNPAID
 from cluster.protocol.records.tokens import Scope
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
 
 
 class TokenInfo(Struct, frozen=True):
-    """A token without its secret. `wallet` is None if it is for all wallets, and `revoked_ms` while it is valid."""
+    """A token without its secret. `wallet` is None if it is for all wallets, and `revoked_ms` until it is revoked.
+
+    `expires_ms` is None if it never expires, and `max_unpaid` unless its owner has chosen that limit.
+    """
 
     id: str
     name: str
@@ -26,6 +30,9 @@ class TokenInfo(Struct, frozen=True):
     max_queued: int
     created_ms: int
     revoked_ms: int | None
+    expires_ms: int | None = None
+    is_expired: bool = False
+    max_unpaid: int | None = None
 
 
 class PayingTokens(Struct, frozen=True):
@@ -49,6 +56,9 @@ def token_info(token: StoredToken, wallets: ClientWallets) -> TokenInfo:
         record.max_queued,
         record.at_ms,
         token.revoked_ms,
+        TOKEN_EXPIRES.get(record),
+        has_expired(record),
+        TOKEN_MAX_UNPAID.get(record) or None,
     )
 
 
@@ -64,7 +74,11 @@ def paying_tokens(datadir: DataDir) -> PayingTokens | None:
     if not datadir.config_file.exists() or not read_config(datadir).is_client_or_viewer:
         return None
     with opened(datadir, "client") as party:
-        valid = (token.record for token in read_tokens(party) if token.revoked_ms is None)
+        valid = (
+            token.record
+            for token in read_tokens(party)
+            if token.revoked_ms is None and not has_expired(token.record)
+        )
         if not (names := tuple(record.name for record in valid if Scope.PAY in record.scopes)):
             return None
         roster, identity = party.need_roster(), party.part.identity

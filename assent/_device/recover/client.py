@@ -31,6 +31,8 @@ from cluster.process.config import Config
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.history import History
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.own import ProgramsHeld
+from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Reachable
 from cluster.protocol.wallets.backup import BackupError
 
@@ -77,7 +79,7 @@ def recover_client(
     seed = prompts.seed()
     part = verified_part(roster, config, seed, entry_of_seed(roster, entries, entry, seed))
     try:
-        records = client_records(history, backups, options) + birthdays(backup_files, wallets, now_ms())
+        records = client_records(history, backups, options, role) + birthdays(backup_files, wallets, now_ms())
     except BackupError as error:
         raise ConfigError(str(error), code="invalid-backup") from None
     confirm_roster(prompts, roster)
@@ -92,8 +94,11 @@ def recover_client(
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
 
 
-def client_records(history: History, backups: Sequence[Read], options: RecoveryOptions) -> list[Record]:
+def client_records(
+    history: History, backups: Sequence[Read], options: RecoveryOptions, role: str = "client"
+) -> list[Record]:
     """Return a restored client's first records: the roster, its links, and the wallets in `backups`."""
     at_ms, next_unused = now_ms(), (options.next_receive, options.next_change)
     wallets = import_records(backups, ClientWallets(), at_ms, lambda _: next_unused)
-    return [*roster_records(history, at_ms), *wallets]
+    held = [] if role == "person" else [note(ProgramsHeld(at_ms))]
+    return [*roster_records(history, at_ms), *wallets, *held]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._client.held_programs import RESUME_ADVICE
 from assent.events import Event, Level
 
 __all__ = [
@@ -47,10 +48,13 @@ class ClientRestored(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that names the restored client and its wallets, or says how to import them."""
         if not self.wallets:
-            return f"Restored {self.role} {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
+            return (
+                f"Restored {self.role} {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
+                f"\n{RESUME_ADVICE}"
+            )
         return (
             f"Restored {self.role} {self.name} with {', '.join(self.wallets)}. "
-            "Run `assent wallet take` to import the cluster's other wallets."
+            f"Run `assent wallet take` to import the cluster's other wallets.\n{RESUME_ADVICE}"
         )
 
 
@@ -72,7 +76,8 @@ class CompanionRestored(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a message that names the coordinator or client that was restored with the node."""
-        return f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
+        restored = f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
+        return f"{restored}\n{RESUME_ADVICE}" if self.role == "client" else restored
 
 
 class CompanionRemoved(Event, frozen=True):

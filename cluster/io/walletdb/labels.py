@@ -4,38 +4,41 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
+from sqlite3 import Connection
+from typing import Protocol
 
 from msgspec import Struct
 
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.own import LabelRecord
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
     (kind TEXT, ref TEXT, label TEXT, spendable INTEGER, PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS label_text ON label (label, kind);
 CREATE INDEX IF NOT EXISTS label_frozen ON label (kind, ref) WHERE spendable = 0;
+CREATE TABLE IF NOT EXISTS unrecorded_label AS SELECT kind, ref FROM label;
+CREATE INDEX IF NOT EXISTS unrecorded_label_ref ON unrecorded_label (kind, ref);
 """
+"""`unrecorded_label` names the labels that the record log lacks. It starts with those of releases up to 13."""
 
-_PUT = """
-INSERT INTO label VALUES (?, ?, ?, ?) ON CONFLICT (kind, ref) DO UPDATE SET
-    label = CASE WHEN excluded.label = '' AND excluded.spendable IS NOT NULL THEN label ELSE excluded.label END,
-    spendable = coalesce(excluded.spendable, spendable);
-"""
-"""An upsert that sets either the label or `spendable` without clearing the other."""
+_UNRECORDED = "SELECT DISTINCT label.* FROM unrecorded_label CROSS JOIN label USING (kind, ref)"
 
-_MOVE = """
-INSERT INTO label SELECT kind, ?, label, spendable FROM label WHERE kind = 'output' AND ref = ?
-ON CONFLICT (kind, ref) DO UPDATE SET
-    label = iif(label = '', excluded.label, label), spendable = iif(excluded.spendable = 0, 0, spendable)
-"""
+_State = tuple[str, bool | None]
+"""A label, and whether a coin is spendable."""
+
+_UNSET: _State = ("", None)
 
 KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
 """The record types of BIP 329."""
 
 MAX_LABEL_CHARS = 255
 """The length at which BIP 329 suggests to cut a label."""
+
+_MAX_REF_CHARS = 1_000
 
 _TXID = re.compile(r"[0-9a-f]{64}", re.IGNORECASE)
 _OUTPOINT = re.compile(r"([0-9a-f]{64}):([0-9]{1,10})", re.IGNORECASE)
@@ -88,14 +91,43 @@ def canonical_ref(ref: str) -> str:
     return ref.lower() if _TXID.fullmatch(ref) or _BECH32.fullmatch(ref) else ref
 
 
+class LabelLog(Protocol):
+    """A client's record log. `append` must pass each record to `index_label`."""
+
+    def now_ms(self) -> int:
+        """Return the current Unix time in milliseconds."""
+
+    def locked(self) -> AbstractContextManager[None]:
+        """Keep other processes from appending during a `with` block."""
+
+    def append(self, bodies: Sequence[Body]) -> None:
+        """Store records, all or none."""
+
+
+def index_label(db: Connection, entry: LabelRecord) -> None:
+    """Apply a record of the log."""
+    key = entry.kind, entry.ref
+    db.execute("DELETE FROM unrecorded_label WHERE kind = ? AND ref = ?", key)
+    if (entry.label, entry.spendable) == _UNSET:
+        db.execute("DELETE FROM label WHERE kind = ? AND ref = ?", key)
+    else:
+        db.execute("REPLACE INTO label VALUES (?, ?, ?, ?)", (*key, entry.label, entry.spendable))
+
+
+def mark_labels_unrecorded(db: Connection) -> None:
+    """Prepare for a log that is indexed from its start. That may be another log, which lacks these labels."""
+    db.execute("DELETE FROM unrecorded_label")
+    db.execute("INSERT INTO unrecorded_label SELECT kind, ref FROM label")
+
+
 class Labels:
-    """The labels of one wallet, stored in its database.
+    """The labels of one wallet. With a `log`, the database only indexes them; a node has no such log.
 
     `marker` is an empty file that exists while there are labels, so that their loss with the database is noticed.
     """
 
-    def __init__(self, book: WalletDb) -> None:
-        self._database = book
+    def __init__(self, book: WalletDb, log: LabelLog | None = None) -> None:
+        self._database, self._log = book, log
         self.marker = book.file.with_name(f"has-labels-{book.file.stem.removeprefix('coins-')}")
         book.lay_out(_TABLES)
 
@@ -107,13 +139,43 @@ class Labels:
         """Give several transactions the same label, all or none. An empty label removes theirs."""
         self._store(("tx", txid, label, None) for txid in txids)
 
+    def record_missing(self) -> None:
+        """Add to the log the labels that only the database has."""
+        if self._log is not None and self._database.rows(f"{_UNRECORDED} LIMIT 1"):
+            with self._locked():
+                rows = self._database.rows(_UNRECORDED)
+                self._commit({(kind, ref): (label, _flag(spendable)) for kind, ref, label, spendable in rows})
+
     def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
-        with self._database.writing() as db:
-            had_any = self._has_any()
-            db.executemany(_PUT, rows)
-            db.execute("DELETE FROM label WHERE label = '' AND spendable IS NULL")
-            if had_any or self._has_any():
-                self._mark()
+        """Set either the label or `spendable` of each row without clearing the other."""
+        with self._locked():
+            states: dict[tuple[str, str], _State] = {}
+            for kind, ref, label, spendable in rows:
+                old_label, old_flag = states.get((kind, ref)) or self._state(kind, ref)
+                states[kind, ref] = (
+                    (label, old_flag) if spendable is None else (label or old_label, spendable)
+                )
+            self._commit({key: state for key, state in states.items() if state != self._state(*key)})
+
+    def _locked(self) -> AbstractContextManager[object]:
+        return self._database.writing() if self._log is None else self._log.locked()
+
+    def _state(self, kind: str, ref: str) -> _State:
+        rows = self._database.rows("SELECT label, spendable FROM label WHERE kind = ? AND ref = ?", kind, ref)
+        return (rows[0][0], _flag(rows[0][1])) if rows else _UNSET
+
+    def _commit(self, states: Mapping[tuple[str, str], _State]) -> None:
+        if not states:
+            return
+        at_ms = 0 if self._log is None else self._log.now_ms()
+        entries = [LabelRecord(at_ms, *key, *state) for key, state in states.items()]
+        if self._log is not None:
+            self._log.append(entries)
+        else:
+            with self._database.writing() as db:
+                for entry in entries:
+                    index_label(db, entry)
+        self._mark()
 
     def were_lost(self) -> bool:
         """Return True if there are no labels, although the user has not removed them."""
@@ -142,9 +204,11 @@ class Labels:
 
     def move_output(self, old: str, new: str) -> None:
         """Move an outpoint's label and flag to another. That keeps a label of its own, and is frozen if either was."""
-        with self._database.writing() as db:
-            db.execute(_MOVE, (new, old))
-            db.execute("DELETE FROM label WHERE kind = 'output' AND ref = ?", (old,))
+        with self._locked():
+            if (moved := self._state("output", old)) != _UNSET:
+                own = self._state("output", new)
+                spendable = moved[1] if moved[1] is False or own == _UNSET else own[1]
+                self._commit({("output", new): (own[0] or moved[0], spendable), ("output", old): _UNSET})
 
     def of(self, kind: str) -> dict[str, str]:
         """Return {address, outpoint or txid: label} for all labels of the BIP 329 type `kind`, such as `addr`."""
@@ -210,6 +274,10 @@ class Labels:
         return LabelImport(len(taken), len(left_out), records, tuple(left_out), tuple(warnings))
 
 
+def _flag(stored: int | None) -> bool | None:
+    return None if stored is None else bool(stored)
+
+
 def _check_applies(record: _Record, address_labels: dict[str, str]) -> None:
     if not record.label and record.spendable is None:
         raise ValueError("it has no label, so it changes nothing")
@@ -227,7 +295,7 @@ def _parse(line: str) -> _Record:
         raise ValueError(f"its `type` is none of {', '.join(KINDS)}")
     kind, ref, label = entry["type"], canonical_ref(_text(entry, "ref").strip()), _text(entry, "label")
     shape = {"tx": _TXID, "input": _OUTPOINT, "output": _OUTPOINT}.get(kind)
-    if not ref or (shape is not None and not shape.fullmatch(ref)):
+    if not 0 < len(ref) <= _MAX_REF_CHARS or (shape is not None and not shape.fullmatch(ref)):
         raise ValueError(f"its `ref` is not valid for the type {kind}")
     spendable, warnings = entry.get("spendable") if kind == "output" else None, []
     if spendable in ("true", "false"):  # as some wallets write it

@@ -81,7 +81,19 @@ PAYMENT_ASKED = Field(3, "PaymentBooked", "asked", bool)
 ROWS_ASKED = Field(5, "PaymentsRolledUp", "asked", bool)
 """These three mark what windows with `counts: unasked` leave out. A reader that ignores them is only stricter."""
 
-FIELDS: tuple[Field[Any], ...] = (SIGNED_ASKED, PAYMENT_ASKED, ROWS_ASKED)
+TOKEN_EXPIRES = Field(20, "TokenRecord", "expires_ms", int)
+ADDRESS_TOKEN = Field(21, "AddressKeyRecord", "token", bytes)
+TOKEN_MAX_UNPAID = Field(22, "TokenRecord", "max_unpaid", int)
+"""A token without it has no limit of its own. With 0, the limit follows from the wallet's gap limit."""
+
+FIELDS: tuple[Field[Any], ...] = (
+    SIGNED_ASKED,
+    PAYMENT_ASKED,
+    ROWS_ASKED,
+    TOKEN_EXPIRES,
+    ADDRESS_TOKEN,
+    TOKEN_MAX_UNPAID,
+)
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 
 

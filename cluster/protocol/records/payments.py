@@ -10,6 +10,7 @@ from msgspec import Meta, Struct
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.own import OWN_KINDS
 from cluster.protocol.records.tokens import TOKEN_KINDS
 
 MAX_KEY_CHARS = 128
@@ -281,5 +282,6 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "wallet-move": MoveRecord,
     **CHANNEL_KINDS,
     **TOKEN_KINDS,
+    **OWN_KINDS,
 }
 """The stored name of each kind of record that only a client has."""

@@ -19,6 +19,7 @@ from cluster.process.party import Party
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
 
 __all__ = [
     "NODE_RUNS",
@@ -53,10 +54,21 @@ def enter_roster(party: Party, pending: Pending, board: Board, further: Sequence
         records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000, adopt_first)
         if not records:
             return False
-        party.append((*records, *further))
+        party.append((*records, *_successor_records(party, pending), *further))
         party.load_roster()
     party.datadir.pending_file.unlink(missing_ok=True)
     return True
+
+
+def _successor_records(party: Party, pending: Pending) -> list[Record]:
+    """Return the record that keeps programs from a client or viewer that replaces another."""
+    added = pending.plan.proposal.edits.added
+    is_successor = any(member.identity == party.part.identity and member.replaces for member in added)
+    if not (is_successor and party.config.is_client_or_viewer):
+        return []
+    from cluster.protocol.records.own import ProgramsHeld  # a signing node never loads it
+
+    return [note(ProgramsHeld(time.time_ns() // 1_000_000))]
 
 
 def coordinators_to_ask(party: Party, pending: Pending, board: Board) -> list[CoordinatorAddress]:
