@@ -42,7 +42,14 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
-from cluster.protocol.requests.report_codes import delay_end_in, people_in, reason_codes, tallies_in, wait_in
+from cluster.protocol.requests.report_codes import (
+    NEEDS_OWNER,
+    delay_end_in,
+    people_in,
+    reason_codes,
+    tallies_in,
+    wait_in,
+)
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
@@ -135,7 +142,7 @@ class Verdicts:
         before = [RequestIdentified(request_id)] if self._held_up else []
         after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
-        if ASK_NUMBER in codes or (ASK in codes and self._owners_needed(self._still)):
+        if ASK_NUMBER in codes or ({ASK, NEEDS_OWNER} & codes and self._owners_needed(self._still)):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
         if view.open and not all(awaits_chain(each) for _, each in self._deciding(_HOLDING)):
             after[:0] = self.approvals_missing(view)
@@ -341,6 +348,8 @@ class Verdicts:
             return NodeHolds(name, _status(node))
         if decision is Decision.ASK:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
+        if NEEDS_OWNER in node.verdict.codes:  # the owner can approve while the delay runs
+            return ApprovalAwaited(name, (ASK,), request_id, name in self._phones)
         return NodeDelays(name, codes, request_id)
 
     def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
