@@ -29,7 +29,7 @@ def fixed_lines(text: str) -> set[str]:
 def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     tutorial = (REPOSITORY / "docs" / "tutorial.md").read_text(encoding="utf-8")
     readme = (REPOSITORY / "README.md").read_text(encoding="utf-8")
-    small, large = (shlex.split(line) for line in typed(tutorial) if re.fullmatch(r"pay .* BTC", line))
+    small, large, tiny = (shlex.split(line) for line in typed(tutorial) if re.fullmatch(r"pay .* BTC", line))
 
     three_devices.all_the_way()
     pairing = three_devices.typed["home"]
@@ -41,10 +41,24 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     try:
         waiting.answer("Passphrase: ", "the passphrase of home")
         waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*still needed by .* must approve)")
+        screen = waiting.screen
+        for name in ("home", "phone"):
+            asked = three_devices.people[name].gives(
+                "approve", re.findall(r"assent approve (\w+)", screen)[0]
+            )
+            asked.answer("Approve.*: ", "yes")
+            asked.answer("Passphrase: ", f"the passphrase of {name}")
+            assert asked.end() == 0, asked.screen
+            assert "tier `pocket-money` does not match" in asked.screen
+        assert waiting.end() == 0, waiting.screen
     finally:
         waiting.kill()
+    unasked = three_devices.people["home"].gives(*tiny)
+    unasked.answer("Passphrase: ", "the passphrase of home")
+    assert unasked.end() == 0, unasked.screen
+    assert "assent approve" not in unasked.screen
 
-    screens = re.sub(r"(?<=\(or no\):).*", "", pairing.screen) + paid.screen + waiting.screen
+    screens = re.sub(r"(?<=\(or no\):).*", "", pairing.screen) + paid.screen + screen
     shown = re.findall(
         r"^```(?:text|console)\n(?:\$ [^\n]*\n)?(.*?)^```$", tutorial + readme, re.MULTILINE | re.DOTALL
     )
