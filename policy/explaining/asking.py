@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from policy.budget.bookings import WALLET
+from policy.explaining.budgets import MEASURES, stand
 from policy.judging import velocity
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS, said_of
@@ -19,7 +21,8 @@ __all__ = ["Cause", "asked_because", "asks_of"]
 Cause = dict[str, str | int]
 """`why` is `amount`, `payee`, `budget`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
 
-It may have `limit_sats` and `window_ms`. `chain` means that the node has no fresh view of the chain.
+It may have `limit_sats`, `window_ms`, and `more_ms`, the time until some of a used budget is free again. `chain` means
+that the node has no fresh view of the chain.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -120,6 +123,11 @@ def _budget(rule: Velocity, profile: Profile, facts: Facts) -> Cause:
         cause["limit_sats"] = rule.sum_sats
     if isinstance(rule.window, Rolling):
         cause["window_ms"] = rule.window.length_ms
+    if rule.per is None and facts.clock is not None and facts.book is not None:
+        state = stand(profile, "", rule, MEASURES[0], WALLET, "", facts.wallet, facts.clock, facts.book)
+        # Waiting does not help a spend that is larger than the whole budget.
+        if state.more_ms is not None and (rule.sum_sats is None or facts.leaving_sats <= state.part):
+            cause["more_ms"] = state.more_ms
     return cause
 
 

@@ -8,6 +8,8 @@ export function whyAsked({ asked_because: reasons = [] }) {
     const key = `asked.${why}${why === "budget" && window ? "-window" : ""}`;
     return has(key) && (why !== "amount" || limit !== undefined) ? t(key, { limit: money(limit ?? 0), length: length(window ?? 0) }) : t("asked.other");
   });
+  const soon = reasons.find(({ more_ms: more }) => more > 0);
+  if (soon) lines.push(t("asked.more", { length: length(soon.more_ms) }));
   return lines.length ? [...new Set(lines)] : [t("asked.other")];
 }
 

@@ -1,7 +1,7 @@
 """A policy that asks names what keeps the spend out of the nearest tier that would not ask."""
 
 import pytest
-from profiles.harness import FRIEND, PROFILE, STRANGER, change, facts, output, profile, spend
+from profiles.harness import FRIEND, PROFILE, STRANGER, book, booked, change, facts, output, profile, spend
 
 from policy.explaining.asking import asked_because
 
@@ -33,6 +33,12 @@ def causes(sats, script, fee_sats=1_000, then="ask"):
 )
 def test_the_nearest_tier_gives_the_cause(payment, cause):
     assert causes(*payment) == [cause]
+
+
+def test_a_used_budget_says_when_some_of_it_is_free_again():
+    text = PROFILE.partition("tiers:")[0] + TIERS.replace("ASK", "ask")
+    made = facts(spend(outputs=(output(0, 5_000), change()), fee_sats=3_000), book=book(booked()))
+    assert [cause["more_ms"] for cause in asked_because(profile(text), made)] == [23 * 3_600_000]
 
 
 def test_treasurers_are_named_after_it():

@@ -362,10 +362,10 @@ PART_FLIPS: dict[str, tuple[str, str, Decision]] = {
 }  # fmt: skip
 ELSEWHERE = {
     "velocity.window", "velocity.line", "deny.name", "deny.line", "deny.freeze", "deny.notify",
-    "ask.within_ms", "ask.match", "wait.expires_ms", "wait.cancel",
+    "ask.within_ms", "ask.match", "wait.expires_ms", "wait.cancel", "velocity.only_unasked",
 }  # fmt: skip
 """Exempt: names and line numbers, the cases below, and what is covered by `test_attack_policy.py` (windows),
-`test_story_policy_actions.py` (notices) and `test_people.py` (an approver's rejection).
+`test_story_policy_actions.py` (notices), `test_allowance.py` (`counts`) and `test_people.py` (an approver's rejection).
 """
 
 
