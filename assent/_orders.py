@@ -63,11 +63,17 @@ def intending_of(intent: str | None, *, signs: bool = False) -> Intending:
     return Intending(None if intent is None else decode_intent(intent, "`intent`"), signs)
 
 
-def order_of(key: str, note: str, fee: str, within: int, replaces: str | None) -> Order:
+def order_of(
+    key: str, note: str, fee: str, within: int, replaces: str | None, expires_s: int | None = None
+) -> Order:
     """Return an order that has no outputs yet. Unlike a command's, it always has a key."""
     check_type(str, key=key, note=note)
     check_type(str, optional=True, replaces=replaces)
-    return Order(PaymentKind.PAY, fee=fee_of(fee, within), key=key, note=note, replaces=replaces)
+    check_type(int, optional=True, expires_s=expires_s)
+    if expires_s is not None and expires_s <= 0:
+        raise ValueError("expires_s must be positive")
+    order = Order(PaymentKind.PAY, fee=fee_of(fee, within), key=key, note=note, replaces=replaces)
+    return replace(order, life_ms=expires_s and 1000 * expires_s, front_end="python")
 
 
 def way_of(via: Via | None, provider: str, max_fee_msat: int | None) -> Via | None:

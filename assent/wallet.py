@@ -281,6 +281,7 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         replaces: str | None = None,
+        expires_s: int | None = None,
         intent: str | None = None,
         sign_intent: bool = False,
         wait_s: float = 0,
@@ -288,9 +289,10 @@ class Wallet(WalletAccess):
         """Pay one or many payees in one transaction, once for this `key`, and return when it is broadcast.
 
         Raises Waiting if an approval is still missing after `wait_s` seconds; call again with the same key.
+        The payment waits for `expires_s` seconds: by default a day, and at most a week.
         If the policies demand an intent, give the text of its file as `intent`, or have this client `sign_intent`.
         """
-        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
+        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent, signs=sign_intent))
         with self._paying(wait_s, key=key) as command:
             return pay_order(command, completed(order, command.wallet, listed), until_confirmed=False)
@@ -306,6 +308,7 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         replaces: str | None = None,
+        expires_s: int | None = None,
         intent: str | None = None,
     ) -> PaymentInfo:
         """Store a payment for the running wallet service, once for this `key`, and return without using the network.
@@ -315,7 +318,7 @@ class Wallet(WalletAccess):
         not batched.
         """
         check_type(bool, batch=batch)
-        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
+        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent))
         with self._paying(key=key) as command:
             return queue_payment(command, completed(order, command.wallet, listed), batch=batch)

@@ -77,6 +77,7 @@ def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> Paym
 def preview_order(command: PaymentCommand, order: Order) -> Preview:
     """Sync, draft the order, and ask the nodes how they would decide. Nothing is stored."""
     synced_earlier(command.wallet, order)
+    order = replace(order, may_queue=False)
     try:
         plan = _previewed_plan(command, order)
     except AlreadyPaid as paid:

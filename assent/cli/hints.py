@@ -15,6 +15,8 @@ _FEE = f"--fee {_SETS_FEE}"
 
 _SWAP = "--provider URL pays by a swap instead"
 
+_QUEUE = "with --queue, this payment waits until those coins or their change are free"
+
 _HINTS = {
     "already-started": "run the command without --dry-run to resume the payment",
     "ambiguous-network": "choose one with --network",
@@ -48,7 +50,7 @@ _HINTS = {
 
 def with_hint(error: ClusterError) -> str:
     """Return the error's message, followed by the hint for its code if there is one."""
-    hint = _HINTS.get(error.code)
+    hint = _QUEUE if error.facts.get("can_queue") else _HINTS.get(error.code)
     return f"{error}; {hint}" if hint and not str(error).endswith(_SETS_FEE) else str(error)
 
 

@@ -103,6 +103,7 @@ class PaymentRequest(_Strict, frozen=True):
     within: _Blocks | None = None
     batch: bool = False
     replaces: _Key | None = None
+    expires_s: Annotated[int, Meta(ge=1, le=2**31)] | None = None
     intent: _Intent | None = None
 
 

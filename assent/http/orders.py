@@ -31,6 +31,7 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
         origin=Origin.TOKEN,
         device=token.name,
         intent=intending_of(request.intent),
+        life_ms=request.expires_s and 1000 * request.expires_s,
     ).paying(_payees(wallet, request.outputs))
 
 

@@ -11,6 +11,7 @@ from assent._client.payment_state.by_channel import ByChannel
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.tails import ATTEMPT_LIFE, PAYMENT_LIFE
 from cluster.protocol.records.payments import (
     AttemptRecord,
     Origin,
@@ -181,6 +182,11 @@ class Attempt:
         return int.from_bytes(self.raw[-4:], "little")
 
     @property
+    def life_ms(self) -> int | None:
+        """How long the user chose to let it wait, or None. No policy's delay extends a chosen deadline."""
+        return ATTEMPT_LIFE.get(self.record)
+
+    @property
     def deadline_ms(self) -> int:
         """The time after which the transaction is no longer requested, or broadcast for the first time."""
         extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
@@ -258,6 +264,11 @@ class Payment:
         if self.channel is not None:
             return self.channel.order.token
         return b"" if self.queued is None else self.queued.record.token
+
+    @property
+    def life_ms(self) -> int | None:
+        """How long the user chose to let the payment wait when it was started, or None."""
+        return PAYMENT_LIFE.get(self.record)
 
     @property
     def is_waiting(self) -> bool:

@@ -30,7 +30,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import IntentRecord, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.payments import IntentRecord, PaymentRecord, QueuedRecord
 from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot import CHANGE, WalletPath
@@ -187,14 +187,7 @@ class _Intake:
 
     def _add_outputs(self, submission: Submission) -> tuple[bytes, bool]:
         order, token = submission.order, submission.token
-        if (
-            order.key is None
-            or order.kind is not PaymentKind.PAY
-            or order.coins
-            or order.leaf
-            or order.offline
-            or order.intent.signs
-        ):
+        if order.key is None or not order.is_plain or order.intent.signs:
             raise UsageError("only a plain payment with a key can be queued", code="invalid-payment")
         repeat = checked_repeat(self._wallets, order, lambda state: False, for_draft=False)
         if repeat.match is not None and repeat.is_too_late:
@@ -298,7 +291,7 @@ class _Intake:
     def _queue(self, submission: Submission, repeat: Repeat) -> bytes:
         state, retried = repeat.state, repeat.replaces
         order, token_id = submission.order, b"" if submission.token is None else submission.token.id
-        deadline_ms = state.now_ms + life_ms(offline=False)
+        deadline_ms = state.now_ms + (order.life_ms or life_ms(offline=False))
         payment = repeat.new_record(order, os.urandom(16), order.fee.rate_kvb or 0, deadline_ms)
         # A batch can conflict with only one earlier payment, so a retry that needs the conflict rule goes alone.
         batch = submission.batch and not order.intent and (retried is None or not state.guards(retried))

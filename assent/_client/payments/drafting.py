@@ -15,6 +15,7 @@ from assent._client.payments.selection import Selector, unlocked_coins
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
+from cluster.protocol.messages.tails import ATTEMPT_LIFE, TAIL_REVISION
 from cluster.protocol.records.payments import AttemptRecord, IntentRecord, PaymentKind, PaymentRecord, Role
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent
@@ -28,7 +29,7 @@ __all__ = ["AttemptTerms", "as_usage_error", "draft_payment", "read_payment", "r
 
 @dataclass(frozen=True, slots=True)
 class AttemptTerms:
-    """What may differ between the attempts of one payment. `coins` are the inputs, if the user chose them."""
+    """What may differ between the attempts of one payment. `coins` and `life_ms` are set if the user chose them."""
 
     role: Role
     rate_kvb: int
@@ -37,6 +38,7 @@ class AttemptTerms:
     offline: bool = False
     coins: frozenset[OutPoint] = frozenset()
     intent: SignedIntent | None = None
+    life_ms: int | None = None
 
     def intent_records(self, attempt: AttemptRecord) -> list[IntentRecord]:
         """Return the records to store with an attempt that was drafted on these terms."""
@@ -48,7 +50,14 @@ class AttemptTerms:
     def of(cls, attempt: Attempt) -> AttemptTerms:
         """Return the terms of an earlier attempt, to draft it again with other coins."""
         record = attempt.record
-        return cls(record.role, record.rate_kvb, attempt.deadline_ms, record.leaf, record.offline)
+        return cls(
+            record.role,
+            record.rate_kvb,
+            attempt.deadline_ms,
+            record.leaf,
+            record.offline,
+            life_ms=attempt.life_ms,
+        )
 
 
 def selector_for(
@@ -111,7 +120,7 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
     if terms.intent is not None:
         check_fits(terms.intent, spend)
     paths = (output.path for output in spend.outputs)
-    return AttemptRecord(
+    record = AttemptRecord(
         wallet.ledger.now_ms(),
         payments=(payment_id,),
         role=terms.role,
@@ -130,6 +139,7 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
         transaction=b"",
         instruction=None,
     )
+    return record if terms.life_ms is None else ATTEMPT_LIFE.put(record, terms.life_ms, [TAIL_REVISION])
 
 
 def read_payment(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Collection
+from typing import ClassVar
 
 from assent._client.payment_state.model import LONG_LIFE_MS, Attempt
 from assent._client.payments.authority import Authority
@@ -12,17 +13,45 @@ from assent._client.payments.order import Intending
 from assent._client.payments.selection import Selector
 from assent._client.payments.wording import date_of
 from assent._client.state import SyncedWallet
+from assent.events import Event, Level
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.codec import BadMessage, MessageSigner
 from cluster.protocol.messages.intent import MAX_PAYMENTS
 from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.messages.tails import ATTEMPT_LIFE
 from cluster.protocol.records.payments import AttemptRecord, PaymentOutput
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
 from policy.explaining.prose_words import counted
 from policy.profile.wording import sats
 from taproot import OutPoint, Spend
 
-__all__ = ["check_fits", "check_payees", "intent_coin", "intent_for", "outdates", "verified_intent"]
+__all__ = [
+    "check_fits",
+    "check_payees",
+    "expiry_notices",
+    "intent_coin",
+    "intent_for",
+    "outdates",
+    "verified_intent",
+]
+
+_SLACK_MS = 3_600_000
+
+
+class IntentEndsFirst(Event, frozen=True):
+    """A payment's intent expires well before the deadline that the user has chosen."""
+
+    level: ClassVar[Level] = Level.WARNING
+    expires_ms: int
+
+    def describe(self) -> str:
+        """Return until when the nodes can sign, and how to get more time."""
+        return f"the nodes must sign by {date_of(self.expires_ms)}, when the intent expires, or it needs a new one"
+
+
+def expiry_notices(intent: SignedIntent, deadline_ms: int) -> list[Event]:
+    """Return a warning if an intent ends more than an hour before its payment."""
+    return [IntentEndsFirst(intent.expires_at_ms)] if intent.expires_at_ms + _SLACK_MS < deadline_ms else []
 
 
 def outdates(intending: Intending, wallet: SyncedWallet, unsigned: Attempt) -> bool:
@@ -95,7 +124,7 @@ def check_fits(intent: SignedIntent, spend: Spend) -> None:
 
 
 def intent_for(authority: Authority, attempt: AttemptRecord, spend: Spend) -> SignedMessage:
-    """Sign an intent for exactly this transaction, which lasts as long as a policy may delay it."""
+    """Sign an intent for exactly this transaction, which lasts as long as the transaction may wait."""
     payments = tuple((output.payee, output.amount_sats) for output in spend.outputs_to_others)
     if len(payments) > MAX_PAYMENTS:
         raise UsageError(
@@ -109,7 +138,7 @@ def intent_for(authority: Authority, attempt: AttemptRecord, spend: Spend) -> Si
         payments,
         max_fee_sats=spend.fee_sats,
         made_at_ms=attempt.at_ms,
-        expires_at_ms=attempt.at_ms + LONG_LIFE_MS,
+        expires_at_ms=attempt.deadline_ms if ATTEMPT_LIFE.get(attempt) else attempt.at_ms + LONG_LIFE_MS,
         nonce=os.urandom(32),
     )
 

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field, replace
 
 from assent._client.fees import Fee
 from assent._client.payees import Payee
-from assent._client.payment_state.model import fingerprint
+from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.messages.tails import FRONT_END, PAYMENT_LIFE, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
 from cluster.protocol.records.payments import (
     MAX_KEY_CHARS,
@@ -71,6 +72,9 @@ class Order:
         links: the links that the order pays, by either half.
         is_move: the order is a part of a wallet move, whose key counts only in that wallet.
         intent: where its intent comes from, for a policy that demands one.
+        life_ms: how long it may wait for its signature, or None for the usual deadline.
+        may_queue: if only waiting payments keep it from its coins, it is queued behind them.
+        front_end: `dashboard` or `python`, if that and not a terminal asks on this device.
     """
 
     kind: PaymentKind
@@ -94,6 +98,9 @@ class Order:
     links: tuple[Link, ...] = ()
     is_move: bool = False
     intent: Intending = field(default_factory=Intending)
+    life_ms: int | None = None
+    may_queue: bool = False
+    front_end: str = ""
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -103,6 +110,16 @@ class Order:
             raise UsageError(
                 f"a note must be text of at most {MAX_NOTE_CHARS} characters", code="invalid-note"
             )
+        if self.life_ms is not None and not 0 < self.life_ms <= LONG_LIFE_MS:
+            raise UsageError(
+                "a payment can wait for at most 7 days, since no node keeps a request longer; choose a shorter expiry",
+                code="invalid-duration",
+            )
+
+    @property
+    def is_plain(self) -> bool:
+        """True if the order pays amounts to addresses, and leaves the coins and the signers to the wallet."""
+        return self.kind is PaymentKind.PAY and not (self.coins or self.leaf or self.offline)
 
     @property
     def fingerprint(self) -> bytes:
@@ -144,7 +161,7 @@ class Order:
         self, payment_id: bytes, at_ms: int, rate_kvb: int, deadline_ms: int, replaces: bytes = b""
     ) -> PaymentRecord:
         """Return the record of a new payment for this order. `replaces` is the id of the payment that it retries."""
-        return PaymentRecord(
+        record = PaymentRecord(
             at_ms,
             id=payment_id,
             key=self.key or "",
@@ -160,6 +177,9 @@ class Order:
             deadline_ms=deadline_ms,
             is_named_retry=self.replaces is not None,
         )
+        if self.life_ms is not None:
+            record = PAYMENT_LIFE.put(record, self.life_ms, [TAIL_REVISION])
+        return FRONT_END.put(record, self.front_end, [TAIL_REVISION]) if self.front_end else record
 
 
 def output_of(script: bytes, sats: int, name: str = "") -> PaymentOutput:

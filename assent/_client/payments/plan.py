@@ -32,6 +32,7 @@ from cluster.protocol.records.payments import (
     IntentRecord,
     PaymentKind,
     PaymentRecord,
+    QueuedRecord,
     Role,
     StopReason,
     StopRecord,
@@ -68,6 +69,7 @@ class Plan:
         notices: what the user should know, apart from the transaction itself.
         order: what a new payment was planned from, if it pays a bill.
         intent: where the intent of the new attempt comes from.
+        queued: set if a new payment gets no attempt yet, and waits for its coins.
     """
 
     role: Role
@@ -82,6 +84,7 @@ class Plan:
     leaves_batch: bool = False
     order: Order | None = None
     intent: Intending = field(default_factory=Intending)
+    queued: QueuedRecord | None = None
 
     @property
     def transaction(self) -> AttemptRecord | None:
@@ -158,6 +161,8 @@ def commit(
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))
             records += _intent_records(wallet, plan.intent, plan.attempt, authority)
+        elif plan.queued is not None:
+            records.append(authority.sign(plan.payment, plan.queued))
         else:
             records += _renewed(ledger, plan, authority)
         wallet.locks.take(plan.payment.id)

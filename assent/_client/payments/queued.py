@@ -20,7 +20,7 @@ from assent._client.payments.intending import verified_intent
 from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
-from cluster.errors import ClusterError
+from cluster.errors import ChainError, ClusterError
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import AttemptRecord, Role
 from taproot import MAX_INPUTS
@@ -70,6 +70,7 @@ class _Drafter:
             self._rates[fee],
             record.deadline_ms,
             intent=verified_intent(wallet, payment.next_intent),
+            life_ms=payment.life_ms,
         )
         change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
         building = replace(terms_of(wallet, terms.rate_kvb, change_index), first_candidates=_FIRST_CANDIDATES)
@@ -83,10 +84,16 @@ class _Drafter:
 
 
 def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, payment: Payment) -> None:
-    """Draft and record a queued payment for a command, unless it waits for a batch. Hold the client's lock."""
+    """Draft and record a queued payment for a command, unless it waits for a batch or coins. Hold the client's lock."""
     if payment.queued is not None and not payment.queued.record.batch:
         drafter = _Drafter(wallet, authority, state)
-        drafter.draft(payment)
+        try:
+            drafter.draft(payment)
+        except ChainError as error:
+            if error.code != "insufficient-funds":
+                raise
+            wallet.ledger.index.queue.store_obstacles([(payment.id, str(error))])
+            return
         wallet.ledger.append(drafter.records)
 
 

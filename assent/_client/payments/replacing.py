@@ -186,7 +186,7 @@ class ReplacementPlanner:
         if self._rate_kvb is None:
             self._rate_kvb = choose_rate(self.wallet, self.fee)
         record = original.record
-        deadline_ms = state.now_ms + life_ms(offline=record.offline)
+        deadline_ms = state.now_ms + max(life_ms(offline=record.offline), payment.life_ms or 0)
         terms = AttemptTerms(
             plan.role,
             self._rate_kvb,

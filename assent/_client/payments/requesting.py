@@ -46,8 +46,6 @@ _LOOK_EVERY_S = 1.0
 _IDLE_S = 60.0
 """A chain backend may close a connection that was idle for this long."""
 
-_MAX_REQUEST_LIFE_S = 24 * 3600
-
 _UNANSWERED = (StatusState.ASKED_BEFORE, StatusState.FINAL)
 """The states of a request whose status, or whose announced signature, has yet to arrive."""
 
@@ -142,10 +140,12 @@ def needs_a_week(payment: Payment, attempt: Attempt, codes: Iterable[str]) -> bo
 
     An approval expires with its request, so people should be shown only the request that outlives the wait.
     """
-    can_extend = not (
-        attempt.is_delayed or attempt.record.offline or payment.record.kind is PaymentKind.INVOICE
-    )
+    can_extend = _may_extend(payment, attempt) and not (attempt.is_delayed or attempt.record.offline)
     return can_extend and wait_in(codes) is not None
+
+
+def _may_extend(payment: Payment, attempt: Attempt) -> bool:
+    return payment.record.kind is not PaymentKind.INVOICE and attempt.life_ms is None
 
 
 def without_unproven_refusal(error: ClusterError) -> ClusterError:
@@ -158,22 +158,20 @@ def without_unproven_refusal(error: ClusterError) -> ClusterError:
 def store_verdicts(
     ledger: Ledger, payment: Payment, attempt: Attempt, answers: Sequence[NodeVerdict]
 ) -> None:
-    """Store verdicts and replies for `assent payments`. A policy's delay extends any deadline but an invoice's."""
+    """Store verdicts and replies for `assent payments`. A policy's delay extends the usual deadline."""
     is_delayed = any(
         (answer.decision == "wait" and has_judged(answer.codes)) or wait_in(answer.codes) is not None
         for answer in answers
     )
     if answers:
-        is_invoice = payment.record.kind is PaymentKind.INVOICE
-        ledger.index.store_verdicts(attempt.txid, answers, is_delayed=is_delayed and not is_invoice)
+        ledger.index.store_verdicts(
+            attempt.txid, answers, is_delayed=is_delayed and _may_extend(payment, attempt)
+        )
 
 
 def request_life_s(ledger: Ledger, attempt: Attempt) -> int:
     """Return how long a new request for an attempt stays valid."""
-    left_s = max(1, (attempt.deadline_ms - ledger.now_ms()) // 1000)
-    if attempt.record.offline:
-        return left_s
-    return min(left_s, LONG_LIFE_MS // 1000 if attempt.is_delayed else _MAX_REQUEST_LIFE_S)
+    return max(1, min(attempt.deadline_ms - ledger.now_ms(), LONG_LIFE_MS) // 1000)
 
 
 def request_to_resume(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None:

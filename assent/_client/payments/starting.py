@@ -12,6 +12,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, Payment, life_ms
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import conforms
+from assent._client.payments.behind import payments_ahead, queued_behind
 from assent._client.payments.coins import classify
 from assent._client.payments.drafting import (
     AttemptTerms,
@@ -22,7 +23,7 @@ from assent._client.payments.drafting import (
 )
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import AttemptSuperseded, FundsLeft, PaymentResumed, TermsIgnored
-from assent._client.payments.intending import outdates, verified_intent
+from assent._client.payments.intending import expiry_notices, outdates, verified_intent
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Intending, Order
 from assent._client.payments.other_clients import check_not_repeated
@@ -109,6 +110,11 @@ class PaymentPlanner:
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
         except ChainError as error:
+            is_short = error.code == "insufficient-funds"
+            if is_short and (ahead := payments_ahead(self.wallet, state, order, terms.rate_kvb)):
+                if order.may_queue:
+                    return queued_behind(self.wallet, plan, order, ahead)
+                error.facts = {"can_queue": True}
             if error.code != "earlier-attempt-pending" or not order.again or payment.is_named_retry:
                 raise
         unprotected = replace(plan, payment=structs.replace(payment, replaces=b""))
@@ -148,6 +154,7 @@ class PaymentPlanner:
             or (intent.signs and not state.wanted(payment))
             or outdates(intent, self.wallet, newest)
             or (self.order.offline and not newest.record.offline)
+            or self.order.life_ms not in (None, newest.life_ms)
             or self._is_bad(payment, newest)
         ):
             notices = (resumed, AttemptSuperseded(newest.record.rate_kvb))
@@ -175,11 +182,19 @@ class PaymentPlanner:
             self._rate_kvb = superseded.record.rate_kvb
         elif self._rate_kvb is None:
             self._rate_kvb = choose_rate(self.wallet, order.fee)
-        deadline_ms = state.now_ms + life_ms(offline=offline)
+        chosen_ms, deadline_ms = order.life_ms, state.now_ms + (order.life_ms or life_ms(offline=offline))
+        if (
+            superseded is not None
+            and superseded.life_ms is not None
+            and chosen_ms in (None, superseded.life_ms)
+        ):
+            chosen_ms, deadline_ms = superseded.life_ms, superseded.deadline_ms
         deadline_ms = min(deadline_ms, order.expires_ms or deadline_ms)
         given = order.intent.given if order.intent or superseded is None else superseded.intent
         intent = verified_intent(self.wallet, given)
-        return AttemptTerms(Role.PAY, self._rate_kvb, deadline_ms, order.leaf, offline, coins, intent)
+        return AttemptTerms(
+            Role.PAY, self._rate_kvb, deadline_ms, order.leaf, offline, coins, intent, chosen_ms
+        )
 
     def _with_attempt(
         self, plan: Plan, state: PaymentState, terms: AttemptTerms, line: Payment | None, earlier: Plan | None
@@ -199,6 +214,8 @@ class PaymentPlanner:
             draft = draft_payment(selector, payment, terms, guards, self.order.most)
             kept = record_of(wallet, payment.id, wallet.psbt_of(draft), terms)
         notices: list[Event] = [*plan.notices, *ancestor_notices(state, kept)]
+        if terms.intent is not None and terms.life_ms is not None:
+            notices += expiry_notices(terms.intent, terms.deadline_ms)
         if (
             payment.kind is PaymentKind.SWEEP
             and not terms.coins

@@ -86,6 +86,9 @@ ADDRESS_TOKEN = Field(21, "AddressKeyRecord", "token", bytes)
 TOKEN_MAX_UNPAID = Field(22, "TokenRecord", "max_unpaid", int)
 """A token without it has no limit of its own. With 0, the limit follows from the wallet's gap limit."""
 
+PAYMENT_LIFE = Field(41, "PaymentRecord", "life_ms", int)
+FRONT_END = Field(43, "PaymentRecord", "front_end", str)
+ATTEMPT_LIFE = Field(45, "AttemptRecord", "life_ms", int)
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -93,6 +96,9 @@ FIELDS: tuple[Field[Any], ...] = (
     TOKEN_EXPIRES,
     ADDRESS_TOKEN,
     TOKEN_MAX_UNPAID,
+    PAYMENT_LIFE,
+    FRONT_END,
+    ATTEMPT_LIFE,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 
