@@ -13,13 +13,14 @@ from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
 from taproot import CHANGE
 
-__all__ = ["Forecast", "Preview", "preview_plan"]
+__all__ = ["Forecast", "Preview", "lacks_only_intent", "preview_plan"]
 
 
 class Preview(Struct, frozen=True):
     """The result of a payment's dry run: its coins, its fee, and each node's expected verdict.
 
-    `trouble` is the error message if the nodes could not be asked, and is otherwise empty.
+    `trouble` is the error message if the nodes could not be asked, and is otherwise empty. `refused` means
+    that so many would refuse that the others cannot sign.
     """
 
     coins: tuple[str, ...]
@@ -28,6 +29,7 @@ class Preview(Struct, frozen=True):
     vsize: int
     verdicts: tuple[Forecast, ...]
     trouble: str
+    refused: bool = False
 
 
 def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Preview:
@@ -49,4 +51,15 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
     change_sats = sum(
         output.amount_sats for output in spend.outputs if output.path and output.path.branch == CHANGE
     )
-    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble)
+    refusing = frozenset(
+        participant
+        for participant, said in zip(sorted(subject.route.nodes), forecasts, strict=True)
+        if said.decision == "refuse" and not (plan.intent.signs and lacks_only_intent(said))
+    )
+    refused = not subject.possible_without(refusing)
+    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble, refused)
+
+
+def lacks_only_intent(said: Forecast) -> bool:
+    """Return True if a node would refuse only for want of an intent. A dry run never signs one."""
+    return said.decision == "refuse" and said.codes == ("policy-intent",)

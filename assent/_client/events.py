@@ -8,7 +8,7 @@ from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentOutput
-from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines
+from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
 
@@ -125,6 +125,7 @@ class PaymentPrepared(Event, frozen=True):
                 f"pay {sats(output.amount_sats)} to {place(output)}{f' ({one_line(name)})' if name else ''}"
             )
             lines += swap_lines(output.amount_sats, output.swap, output.unproven)
+        lines += total_lines(spend)
         lines = lines or [f"move {sats(spend.change_sats)} within this wallet"]
         lines.append(f"fee: {fee_words(spend)}")
         if self.payment is not None and self.payment.note:

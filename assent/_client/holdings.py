@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from msgspec import Struct, msgpack
+from msgspec.structs import replace
 
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.labels import transaction_labels
@@ -11,9 +12,12 @@ from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.coins import Use, classify
+from assent._client.payments.results import OutputInfo
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
+from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from taproot import script_to_address
 
 __all__ = [
     "Balance",
@@ -91,6 +95,7 @@ class HistoryEntry(Struct, frozen=True):
     """A transaction. `sats` is its net effect on the balance, and `height` is None while it is unconfirmed.
 
     `reverted` marks a deposit that a reorg took back. `payment` is the id of an outgoing transaction's payment.
+    It pays `paid_sats` to this many `payees`, of which `payee` names the first: by its name, or else its address.
     """
 
     txid: str
@@ -101,6 +106,18 @@ class HistoryEntry(Struct, frozen=True):
     label: str
     reverted: bool
     payment: str | None
+    payee: str = ""
+    payees: int = 0
+    paid_sats: int = 0
+    note: str = ""
+
+    def paying(self, kind: str, first: OutputInfo | None, count: int, note: str) -> HistoryEntry:
+        """Return the entry with the facts of its payment, which has `count` payees, from `first` on."""
+        paid_sats = -self.sats - (self.fee_sats or 0)
+        if first is None or paid_sats <= 0:  # it cancels the payment, or the coins stay in the wallet
+            return replace(self, note=note)
+        payee = "a Lightning invoice" if kind == PaymentKind.INVOICE else first.name or first.address
+        return replace(self, payee=payee or "a script", payees=count, paid_sats=paid_sats, note=note)
 
 
 class UnfinishedPayment(Struct, frozen=True):
@@ -192,17 +209,22 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
 def history(wallet: SyncedWallet) -> History:
     """Return the wallet's transactions, and the payments that are not known to be on the network."""
     labels, state = transaction_labels(wallet.ledger, wallet.labels), wallet.ledger.state()
-    owners = dict(wallet.book.rows("SELECT txid, lower(hex(payment)) FROM payment_attempt"))
+    query = "SELECT a.txid, p.body FROM payment_attempt a CROSS JOIN payment_record p ON p.id = a.payment"
+    bodies = dict(wallet.book.rows(query))
     entries = tuple(
-        HistoryEntry(
-            txid=(txid := shown_txid(tx.txid)),
-            sats=tx.change_sats,
-            fee_sats=tx.fee_sats,
-            height=tx.height or None,
-            time=tx.at_s,
-            label=labels.get(txid, ""),
-            reverted=tx.reverted,
-            payment=owners.get(tx.txid),
+        _with_payment(
+            wallet,
+            bodies.get(tx.txid),
+            HistoryEntry(
+                txid=(txid := shown_txid(tx.txid)),
+                sats=tx.change_sats,
+                fee_sats=tx.fee_sats,
+                height=tx.height or None,
+                time=tx.at_s,
+                label=labels.get(txid, ""),
+                reverted=tx.reverted,
+                payment=None,
+            ),
         )
         for tx in wallet.book.history()
     )
@@ -217,4 +239,17 @@ def history(wallet: SyncedWallet) -> History:
         frozenset(entry.txid for entry in unsent if entry.state == "signed"),
         {entry.txid: summarise(payment, wallet.book.wallet.network) for entry, payment in unsent.items()},
         lightning_history(wallet.ledger),
+    )
+
+
+def _with_payment(wallet: SyncedWallet, body: bytes | None, entry: HistoryEntry) -> HistoryEntry:
+    if body is None:
+        return entry
+    # The record was checked when it was indexed, and checking thousands again would be slow.
+    record, network = msgpack.decode(body, type=PaymentRecord), wallet.book.wallet.network
+    first = next(
+        (OutputInfo(script_to_address(o.script, network), o.sats, o.name) for o in record.outputs), None
+    )
+    return replace(entry, payment=record.id.hex()).paying(
+        record.kind, first, len(record.outputs), record.note
     )

@@ -230,6 +230,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "outputs": "The payees.",
         "note": "The note for the approvers.",
         "origin": "Where it was started.",
+        "front_end": "`dashboard` or `python` if `origin` is `terminal` and that started it; otherwise empty.",
         "device": "The name of the token or device that started it, if any.",
         "created_ms": "When it was stored, in Unix milliseconds.",
         "deadline_ms": "When it fails unless it has been broadcast, in Unix milliseconds.",
@@ -270,6 +271,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         **_FEE,
         "batch": "Wait for other payments of this token, and share a transaction with them.",
         "replaces": "The id or key of a stopped payment that this one retries. At most one of the two is mined.",
+        "expires_s": "How many seconds it may wait for coins and approvals, up to 604,800. The default is a day, or a "
+        "week if a policy delays it.",
         "intent": f"{_INTENT['intent']} Such a payment is not batched. While it is `queued`, "
         "a repeat may bring a new one.",
     },
@@ -281,6 +284,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "vsize": "Its size in vB.",
         "verdicts": "What each node that can sign it would decide.",
         "trouble": "Why the nodes could not be asked; otherwise empty.",
+        "refused": "So many nodes would refuse it that the others cannot sign.",
     },
     "PreviewRequest": {"": "A payment to preview.", "outputs": "The payees.", **_FEE, **_INTENT},
     "Reason": {

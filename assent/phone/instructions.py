@@ -213,6 +213,7 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
         replaces=wish.replaces,
         origin=Origin.TERMINAL if device == HERE else Origin.DEVICE,
         device=device,
+        front_end="dashboard" if device == HERE else "",
     )
     if not wish.payees or (wish.everything and len(wish.payees) > 1):
         raise UsageError("a payment needs a payee, and sending all funds exactly one", code="no-payee")

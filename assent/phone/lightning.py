@@ -135,7 +135,14 @@ class DeviceLightning:
         """Queue a payment. The token is its key, so that a replay finds it, also after a restart."""
         key, origin = self._key(wish.token), Origin.TERMINAL if self.device == HERE else Origin.DEVICE
         try:
-            order = Order(PaymentKind.INVOICE, key=key, note=wish.note, origin=origin, device=self.device)
+            order = Order(
+                PaymentKind.INVOICE,
+                key=key,
+                note=wish.note,
+                origin=origin,
+                device=self.device,
+                front_end="dashboard" if self.device == HERE else "",
+            )
             if self.tokens is not None and wallet.ledger.index.with_key(key) is None:
                 self.tokens.find(wallet, self.device, wish.token)
                 self.tokens.discard(wallet, self.device, wish.token)  # a refusal is final

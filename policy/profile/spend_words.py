@@ -57,6 +57,7 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
     for output in spend.outputs_to_others:
         lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
         lines += swap_lines(output.amount_sats, output.swap, output.unproven)
+    lines += total_lines(spend)
     if not lines:
         lines = ["pay nobody: all outputs are this wallet's own"]
     lines.append(f"back to this wallet: {sats(spend.change_sats)}")
@@ -70,6 +71,12 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
         )
         lines.append(f"by the recovery leaf {spend.leaf.name} (signed by {signers}), not the ordinary way")
     return (*lines, *Unusual.of(spend, earlier).lines())
+
+
+def total_lines(spend: Spend) -> list[str]:
+    """Return a line with the sum and the number of a spend's payees, if it has several."""
+    count = len(spend.outputs_to_others)
+    return [f"total: {sats(spend.sent_sats)} to {count:,} payees"] if count > 1 else []
 
 
 def swap_lines(locked_sats: int, swap: Swap | None, unproven: Unproven | None) -> list[str]:

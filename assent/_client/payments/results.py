@@ -27,6 +27,7 @@ from assent._client.payments.wording import (
 from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet
 from cluster.io.walletdb.states import OnChain
+from cluster.protocol.messages.tails import FRONT_END
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
 from cluster.protocol.requests.subject import request_number
 from taproot import script_to_address
@@ -118,6 +119,7 @@ class PaymentInfo(Struct, frozen=True):
         retried_by: the id of the later payment that retries this one, and may have paid its payees.
         channel: set for an invoice that is paid through channels. It has no transaction, and is `broadcast` while
             its HTLCs are on their way and `confirmed` once `invoice` has the preimage.
+        front_end: `dashboard` or `python` if `origin` is `terminal` and that asked; otherwise empty.
     """
 
     id: str
@@ -147,6 +149,7 @@ class PaymentInfo(Struct, frozen=True):
     members: int = 0
     retried_by: str | None = None
     channel: ChannelPayment | None = None
+    front_end: str = ""
 
 
 class PaymentResult(Struct, frozen=True):
@@ -215,6 +218,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         label=payment_label(ledger.labels, payment),
         origin=record.origin,
         device=record.device,
+        front_end=FRONT_END.get(record) or "",
         created_ms=record.at_ms,
         deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=record.deadline_ms),
         replaces=record.replaces.hex() or None,
@@ -248,6 +252,7 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         note=record.note,
         origin=record.origin,
         device=record.device,
+        front_end=FRONT_END.get(record) or "",
         created_ms=record.at_ms,
         deadline_ms=record.deadline_ms,
         replaces=record.replaces.hex() or None,

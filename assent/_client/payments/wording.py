@@ -60,7 +60,7 @@ _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTL
 
 
 def describe(payment: Payment, network: Network) -> str:
-    """Return what a payment does, such as "5_000sat to Acme (bc1q...) and 2 more"."""
+    """Return what a payment does, such as "5_000sat to 3 payees: Acme (bc1q...) and 2 more"."""
     record = payment.record
     if payment.channel is not None:
         return f"{msats(payment.channel.order.amount_msat)} for a Lightning invoice"
@@ -69,15 +69,17 @@ def describe(payment: Payment, network: Network) -> str:
     if record.kind in _NOUNS or not record.outputs:
         return _NOUNS.get(record.kind, "transfer within the wallet")
     if (count := len(payment.members)) > 0:
-        return f"{sats(sum(output.sats for output in record.outputs))} in a batch of {count:,}"
+        payees = counted(len(record.outputs), "payee")
+        return f"{sats(sum(output.sats for output in record.outputs))} to {payees}, in a batch of {count:,}"
     first = record.outputs[0]
     address = script_to_address(first.script, network) or "a script"
     payee = f"{one_line(first.name)} ({address})" if first.name else address
     total = "all funds" if record.kind in SWEEPING else sats(sum(output.sats for output in record.outputs))
     if record.kind is PaymentKind.RESCUE and payment.paying:  # a rescue can have several transactions
         total = counted(len(payment.paying[-1].inputs), "coin")
-    others = f" and {len(record.outputs) - 1:,} more" if len(record.outputs) > 1 else ""
-    return f"{total} to {payee}{others}"
+    if (count := len(record.outputs)) > 1:
+        return f"{total} to {count:,} payees: {payee} and {count - 1:,} more"
+    return f"{total} to {payee}"
 
 
 def summarise(payment: Payment, network: Network) -> str:

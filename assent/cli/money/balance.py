@@ -255,7 +255,15 @@ def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
     status = "(signed; not known to be on the network)" if is_unsent else "(unconfirmed)"
     if entry.reverted:
         status = "(taken back by a reorg; not in the balance)"
-    return _joined("" if entry.height else status, _quoted(entry.label))
+    texts = dict.fromkeys((entry.note, entry.label))
+    return _joined("" if entry.height else status, _payees(entry), *map(_quoted, texts))
+
+
+def _payees(entry: HistoryEntry) -> str:
+    if entry.payees > 1:
+        total = f"{sats(entry.paid_sats)} to {entry.payees:,} payees"
+        return f"{total}: {one_line(entry.payee)} and {entry.payees - 1:,} more"
+    return entry.payee and f"to {one_line(entry.payee)}"
 
 
 def _quoted(label: str) -> str:

@@ -42,7 +42,12 @@ _BY_CHANNEL = {
     Status.CANCELLING: "cancelling (can still be paid)",
 }
 
-_ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhere; it was found in a block"}
+_ORIGINS = {
+    "dashboard": "the dashboard",
+    "python": "a Python program",
+    Origin.TERMINAL: "the client's own terminal",
+    Origin.CHAIN: "elsewhere; it was found in a block",
+}
 
 
 @click.command()
@@ -153,6 +158,11 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
             "pays",
             f"{output.amounts(sats(payee.sats))} to {payee.address or 'a script'}{_quoted(payee.name)}",
         )
+    if (count := len(payment.outputs)) > 1:
+        yield (
+            "total",
+            f"{output.amounts(sats(sum(payee.sats for payee in payment.outputs)))} to {count:,} payees",
+        )
     if not payment.outputs:
         yield "purpose", payment.summary
     facts = {"note": payment.note, "label": payment.label, "key": payment.key, "replaces": payment.replaces}
@@ -160,7 +170,7 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     if payment.invoice is not None:
         swap = {"swap": payment.invoice.swap, "receipt": payment.invoice.preimage}
         yield from ((name, text) for name, text in swap.items() if text)
-    origin = one_line(payment.device) or _ORIGINS.get(payment.origin, payment.origin)
+    origin = one_line(payment.device) or _ORIGINS.get(payment.front_end or payment.origin, payment.origin)
     yield "started", f"{date_of(payment.created_ms)}, from {origin}"
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
     yield from (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.dry_run import Forecast, Preview
+from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
 from assent._client.signing.events import with_codes
@@ -17,8 +17,8 @@ __all__ = ["print_payment", "print_preview"]
 _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
 
 
-def print_payment(output: Output, result: PaymentResult, *, is_relayed: bool = False) -> None:
-    """Print the result of `pay`, `bump`, `cancel` or `consolidate`. `is_relayed` means that this device cannot bump."""
+def print_payment(output: Output, result: PaymentResult) -> None:
+    """Print the result of `pay`, `bump`, `cancel` or `consolidate`."""
     payment, short_id = result.payment, result.payment.id[:12]
     match payment.status:
         case Status.WITHDRAWN | Status.FAILED if payment.channel is not None:
@@ -37,8 +37,9 @@ def print_payment(output: Output, result: PaymentResult, *, is_relayed: bool = F
                     f"rules that out at no cost, or `assent cancel {short_id} --on-chain` does now"
                 )
         case _:
-            bump = "`assent bump` on the first device" if is_relayed else "`assent bump`"
-            text = f"{result.txid} is unconfirmed; `assent history` shows it, and {bump} makes it faster"
+            text = (
+                f"{result.txid} is unconfirmed; `assent history` shows it, and `assent bump` makes it faster"
+            )
     output.give(result, text)
 
 
@@ -48,8 +49,18 @@ def print_preview(output: Output, preview: Preview) -> None:
         _print_forecast(output, forecast)
     coins = f"{len(preview.coins)} coin{'s' if len(preview.coins) > 1 else ''}"
     summary = output.amounts(f"{coins}, fee {sats(preview.fee_sats)}, change {sats(preview.change_sats)}")
-    outcome = f"nobody could be asked: {preview.trouble}" if preview.trouble else "nothing was paid"
-    output.give(preview, f"{summary}; {outcome}")
+    output.give(preview, f"{summary}; {_outcome(preview)}")
+
+
+def _outcome(preview: Preview) -> str:
+    refusing = [said for said in preview.verdicts if said.decision == "refuse"]
+    lacks_intent = bool(refusing) and all(map(lacks_only_intent, refusing))
+    if preview.refused:
+        why = " without --sign-intent or --intent FILE" if lacks_intent else ""
+        return f"nothing was paid, and the nodes WOULD REFUSE it{why} ({', '.join(said.node for said in refusing)})"
+    if lacks_intent:
+        return "nothing was paid; the nodes miss only the intent, which a dry run does not sign"
+    return f"nobody could be asked: {preview.trouble}" if preview.trouble else "nothing was paid"
 
 
 def _print_forecast(output: Output, forecast: Forecast) -> None:
