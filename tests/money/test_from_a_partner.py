@@ -19,6 +19,7 @@ from cluster.protocol.requests.phone_requests import read_phone_request, write_r
 from cluster.protocol.requests.wallet_payloads import (
     AddressTaken,
     ConfirmDraft,
+    DraftBump,
     DraftCancel,
     DraftTransfer,
     Payee,
@@ -81,7 +82,7 @@ class Partner:
 
     def __call__(self, *words, fails=0, passphrase=PASS):
         self.pocket.capsys.readouterr()
-        more = (*passphrase, "--wait", "0s") if words[0] in {"pay", "cancel"} else ()
+        more = (*passphrase, "--wait", "0s") if words[0] in {"pay", "bump", "cancel"} else ()
         code = run([*words, *AT_NODE, "--json", *more])
         out, self.said = self.pocket.capsys.readouterr()
         assert code == fails, (out, self.said)
@@ -127,10 +128,33 @@ def test_the_partner_is_told_which_commands_need_the_first_device(partner):
         assert run([*words, *AT_NODE]) == 0
         return partner.pocket.capsys.readouterr().out
 
-    assert "`assent bump` on the first device" in printed(*RENT, "--wait", "0s", *PASS)
+    assert partner(*RENT, "--offline", fails=3)["error"]["code"] == "wrong-role"
     partner.pocket.fault = Waiting("for an owner")
     waiting = partner.pocket("pay", OTHER, "7_000sat", fails=5)["payment"]["id"]
     assert f"`assent cancel {waiting[:12]}` on the first device" in printed("payments", waiting)
+
+
+@pytest.mark.parametrize("pay", [RENT, ("pay", "--all", MINER)])
+def test_the_partner_raises_the_fee_of_its_own_payment(partner, pay):
+    assert partner("bump", fails=2)["error"]["code"] == "no-unconfirmed-payment"
+    paid = partner(*pay, "--fee", "2sat/vB")
+    bumped = partner("bump", "--fee", "9sat/vB")
+    assert bumped["fee_sats"] > 4 * paid["fee_sats"]
+    assert partner("bump", paid["payment"]["id"][:12], "--fee", "9sat/vB")["txid"] == bumped["txid"]
+    assert [txid[::-1].hex() for txid in partner.pocket.node.pool] == [bumped["txid"]]
+
+
+def test_the_partner_bumps_neither_another_devices_payment_nor_into_another_one(partner):
+    other = partner.pocket("pay", OTHER, "7_000sat", "--fee", "2sat/vB")["payment"]["id"]
+    assert partner("bump", other, "--fee", "9sat/vB", fails=4)["error"]["code"] == "not-own-payment"
+    partner(*RENT, "--fee", "2sat/vB")
+
+    def another(wish):
+        psbt = partner.counter(DraftTransfer((Payee(OTHER, 9_000),), rate_kvb=9_000), "node0").psbt
+        return replace(partner.counter(wish, "node0"), psbt=psbt)
+
+    partner.lies(DraftBump, another)
+    assert partner("bump", "--fee", "9sat/vB", fails=4)["error"]["code"] == "bump-unverified"
 
 
 def test_several_payees_or_all_funds(partner):

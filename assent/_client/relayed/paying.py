@@ -1,4 +1,4 @@
-"""Pays or cancels through the first device: check its draft, confirm it, and follow it while the user waits."""
+"""Pays, bumps or cancels through the first device: check its draft, confirm it, and follow it while the user waits."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
+from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
@@ -31,7 +32,7 @@ from assent._client.signing.events import (
 )
 from assent._client.signing.verdicts import decided, wait_left
 from assent.events import Event, Level, Progress
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import PaymentKind
@@ -42,6 +43,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
     ConfirmDraft,
+    DraftBump,
     DraftCancel,
     Drafted,
     DraftTransfer,
@@ -77,7 +79,7 @@ class FirstDeviceNotice(Event, frozen=True):
 
 @dataclass(slots=True)
 class RelayedCommand:
-    """One command that starts or cancels a payment at the first device's wallet service.
+    """One command that starts, bumps or cancels a payment at the first device's wallet service.
 
     Attributes:
         authorise: has the user confirm the summary, and returns the owner's proof. It may prompt.
@@ -114,7 +116,13 @@ class RelayedCommand:
     def pay(self, order: Order) -> PaymentResult:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
         subject = self._instruct(self._transfer(order), order)
-        return self._follow(GetStanding(self._payment_id(), "pay", _txid(subject)))
+        wish = GetStanding(self._payment_id(), "pay", _txid(subject))
+        return self._follow(wish, order.swapped)
+
+    def bump(self, wish: DraftBump) -> PaymentResult:
+        """Raise the fee of a signed payment that this device started, and wait for the replacement."""
+        subject = self._instruct(wish, None)
+        return self._follow(GetStanding(self._payment_id(), "bump", _txid(subject)))
 
     def cancel(self, wish: DraftCancel) -> PaymentResult:
         """Withdraw or cancel a payment that this device started, and wait for the cancellation."""
@@ -134,6 +142,8 @@ class RelayedCommand:
             info = None if self.payment is None else info_of(self.payment)
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
+            elif self.may_be_stored and error.code in ("awaiting-receipt", "malformed-reply"):
+                outcome = Outcome.PENDING  # whatever the first device claims
             elif info is not None:
                 outcome = outcome_of(info, was_broadcast=self._was_broadcast)
             elif self.may_be_stored:
@@ -153,6 +163,8 @@ class RelayedCommand:
             payees.append(
                 Payee(with_invoice(address, invoices.pop() if invoices else None), out.sats, out.name)
             )
+        if order.swapped is not None:
+            payees = [Payee(order.swapped.text, order.swapped.amount_sats)]
         return DraftTransfer(
             tuple(payees),
             order.note,
@@ -164,10 +176,12 @@ class RelayedCommand:
             replaces=order.replaces,
         )
 
-    def _instruct(self, wish: DraftTransfer | DraftCancel, order: Order | None) -> Subject | None:
+    def _instruct(self, wish: DraftTransfer | DraftCancel | DraftBump, order: Order | None) -> Subject | None:
         drafts_left = 1 if self.is_attended else _DRAFTS
         while True:
             drafted, subject = self._draft(wish, order)
+            if _repeats_bump(wish, drafted, subject):
+                return subject
             proof, drafts_left = self.authorise(), drafts_left - 1
             self.may_be_stored = True
             try:
@@ -186,19 +200,23 @@ class RelayedCommand:
                 return subject
 
     def _draft(
-        self, wish: DraftTransfer | DraftCancel, order: Order | None
+        self, wish: DraftTransfer | DraftCancel | DraftBump, order: Order | None
     ) -> tuple[Drafted, Subject | None]:
         client, drafted = self._ask(wish, Drafted)
         self.payment, self._is_new_bill = drafted.payment, order is not None and order.replaces is None
         subject = read_draft(self.service.wallet, drafted.psbt, client) if drafted.psbt else None
-        if order is None and drafted.payment is not None:
+        if _repeats_bump(wish, drafted, subject):
+            return drafted, subject
+        if isinstance(wish, DraftCancel) and drafted.payment is not None:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
             self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
         if subject is not None:
-            if order is None:
-                check_relayed_cancel(self.service.node, subject, drafted)
-            else:
+            if order is not None:
                 _check(subject, order)
+            elif isinstance(wish, DraftBump):
+                check_relayed_bump(self.service.node, subject, drafted)
+            else:
+                check_relayed_cancel(self.service.node, subject, drafted)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
             self._show(subject, order)
@@ -215,7 +233,7 @@ class RelayedCommand:
             nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
             self.progress(ApproversExpected(nodes, subject.route.approvals))
 
-    def _follow(self, wish: GetStanding) -> PaymentResult:
+    def _follow(self, wish: GetStanding, invoice: Invoice | None = None) -> PaymentResult:
         deadline = time.monotonic() + self.wait_s
         while True:
             try:
@@ -224,7 +242,8 @@ class RelayedCommand:
                 if time.monotonic() >= deadline:
                     raise
             else:
-                if (result := self._result(standing, time.monotonic() - deadline)) is not None:
+                late_s = time.monotonic() - deadline
+                if (result := self._result(standing, late_s)) and _has_receipt(standing, invoice, late_s):
                     return result
             time.sleep(_LOOK_EVERY_S)
 
@@ -268,7 +287,29 @@ class RelayedCommand:
         return self.payment.id
 
 
+def _repeats_bump(wish: Wish, drafted: Drafted, subject: Subject | None) -> bool:
+    """Return True if the draft is the payment's present transaction, so that there is nothing to confirm."""
+    return (
+        isinstance(wish, DraftBump) and drafted.payment is not None and drafted.payment.txid == _txid(subject)
+    )
+
+
+def _has_receipt(standing: Standing, invoice: Invoice | None, late_s: float) -> bool:
+    """Return False while the command should go on waiting for the preimage of `invoice`, if it pays one."""
+    try:
+        if invoice is not None:
+            check_receipt(standing.payment, invoice)
+    except Waiting:
+        if late_s >= 0:
+            raise
+        return False
+    return True
+
+
 def _check(subject: Subject, order: Order) -> None:
+    if order.swapped is not None:
+        check_lockup(subject.spend, order.swapped)
+        return
     payees = [Payment(output.script, output.sats) for output in order.outputs]
     check_payees(subject.spend, payees, everything=order.kind is PaymentKind.SWEEP)
 

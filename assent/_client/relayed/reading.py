@@ -9,7 +9,7 @@ from assent._client.holdings import Balance, Freshness, History, HistoryEntry, U
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
-from cluster.errors import PeerError, one_line
+from cluster.errors import PeerError, UsageError, one_line
 from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
@@ -24,7 +24,7 @@ from cluster.protocol.requests.wallet_payloads import (
     TransactionShown,
 )
 
-__all__ = ["WalletReport", "fetch_payments", "fetch_report", "take_address"]
+__all__ = ["WalletReport", "fetch_payments", "fetch_report", "newest_signed", "take_address"]
 
 
 class WalletReport(NamedTuple):
@@ -39,8 +39,11 @@ class WalletReport(NamedTuple):
 def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletReport:
     """Return the wallet's balance and, if wanted, its history. Raise ChainError if the balance is unknown."""
     said = service.ask(GetOverview(MAX_LISTED if with_history else 0), Overview)
+    has_payments = any(entry.payment_id for entry in said.history)
+    listed = service.ask(GetPayments("", MAX_LISTED), PaymentList).payments if has_payments else ()
+    payments = {payment.id: info_of(payment) for payment in listed}
     history = History(
-        tuple(map(_entry, reversed(said.history))),
+        tuple(_entry(entry, payments.get(entry.payment_id)) for entry in reversed(said.history)),
         tuple(UnfinishedPayment(entry.txid, entry.state) for entry in said.unfinished),
         frozenset(entry.txid for entry in said.history if entry.state == "signed"),
         {entry.txid: one_line(entry.summary) for entry in said.unfinished},
@@ -59,6 +62,18 @@ def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[li
     return [info_of(payment) for payment in said.payments], said.trouble
 
 
+def newest_signed(service: ServiceConnection) -> str:
+    """Return the id of the newest signed, unconfirmed payment that this device started, or raise UsageError."""
+    name = service.node.status().name
+    for payment in reversed(fetch_payments(service, "", 0)[0]):
+        if payment.status in ("signed", "broadcast") and (payment.origin, payment.device) == ("device", name):
+            return payment.id
+    raise UsageError(
+        "this device has no signed payment that is unconfirmed; see `assent payments`",
+        code="no-unconfirmed-payment",
+    )
+
+
 def take_address(service: ServiceConnection, label: str) -> NewAddress:
     """Have the first device hand out an index, and return the address that this device's node derives for it."""
     token = service.ask(GetToken(), Token).token
@@ -67,8 +82,8 @@ def take_address(service: ServiceConnection, label: str) -> NewAddress:
     return NewAddress(address, index, one_line(taken.warning))
 
 
-def _entry(shown: TransactionShown) -> HistoryEntry:
-    return HistoryEntry(
+def _entry(shown: TransactionShown, payment: PaymentInfo | None) -> HistoryEntry:
+    entry = HistoryEntry(
         txid=shown.txid,
         sats=shown.sats,
         fee_sats=shown.fee_sats,
@@ -78,3 +93,6 @@ def _entry(shown: TransactionShown) -> HistoryEntry:
         reverted=shown.state == "reverted",
         payment=shown.payment_id or None,
     )
+    if payment is None:
+        return entry
+    return entry.paying(payment.kind, next(iter(payment.outputs), None), len(payment.outputs), payment.note)

@@ -5,13 +5,17 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+
+from msgspec.structs import asdict
 
 from assent._client.client_device import client_device
+from assent._client.fees import Fee
 from assent._client.payees import PayeeList
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
-from assent._client.relayed.reading import WalletReport, fetch_report
+from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed
 from assent.cli.call import Call
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
@@ -22,10 +26,12 @@ from cluster.errors import ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
-from cluster.protocol.requests.wallet_payloads import DraftCancel
+from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel
 from taproot import Network
 
-__all__ = ["cancel_relayed", "first_device", "pay_relayed", "relayed_report"]
+__all__ = ["bump_relayed", "cancel_relayed", "first_device", "pay_relayed", "relayed_report"]
 
 
 def first_device(call: Call, wallet: str) -> ServiceConnection:
@@ -55,28 +61,58 @@ def pay_relayed(
     order: Order,
     read: Callable[[Network, Labels], PayeeList],
     *,
+    has_route: bool = False,
     wait_s: int,
     yes: bool,
     dry_run: bool,
 ) -> None:
-    """Run `assent pay` through the first device. `read` parses the payees, with this device's own labels."""
+    """Run `assent pay` through the first device. `read` parses the payees, with this device's own labels.
+
+    `has_route` means that the user chose a channel or a swap provider.
+    """
     with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
         service = command.service
         with WalletDb.opened(service.node.datadir, service.wallet) as book:
             asked = read(service.wallet.public.network, Labels(book))
-        if asked.invoice or order.coins or order.leaf or order.offline or order.intent:
+        if (
+            has_route
+            or order.coins
+            or order.leaf
+            or order.offline
+            or order.intent
+            or order.life_ms
+            or order.may_queue
+        ):
             raise ConfigError(
-                "invoices, --coins, --leaf, --offline and intents need the wallet's client; "
+                "--via channel, --max-fee, --provider, --coins, --leaf, --offline, --expires, --queue "
+                "and intents need the wallet's client; "
                 f"run this command on {client_device(service.node.datadir)}",
                 code="wrong-role",
             )
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
         order = order.paying(asked.payees)
+        if asked.invoice:
+            invoice = parse_invoice(asked.invoice, service.wallet.public.network)
+            order = replace(order, kind=PaymentKind.INVOICE, swapped=invoice)
         if dry_run:
             print_preview(call.output, command.preview(order))
+        elif (result := command.pay(order)).payment.invoice is not None and asked.invoice:
+            preimage = result.payment.invoice.preimage
+            facts = {**asdict(result), **asdict(result.payment.invoice)}
+            call.output.give(facts, f"paid; the receipt (preimage): {preimage}")
         else:
-            print_payment(call.output, command.pay(order), is_relayed=True)
+            print_payment(call.output, result)
+
+
+def bump_relayed(call: Call, wallet: str, name: str, fee: Fee, *, wait_s: int, yes: bool) -> None:
+    """Run `assent bump` through the first device."""
+    with (
+        _command(call, wallet, wait_s, may_ask=not yes) as command,
+        command.reporting_outcome(needs_payment=True),
+    ):
+        wish = DraftBump(name or newest_signed(command.service), fee.rate_kvb or 0, fee.within)
+        print_payment(call.output, command.bump(wish))
 
 
 def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, yes: bool) -> None:
@@ -85,7 +121,7 @@ def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, y
         _command(call, wallet, wait_s, may_ask=not yes) as command,
         command.reporting_outcome(needs_payment=True),
     ):
-        print_payment(call.output, command.cancel(wish), is_relayed=True)
+        print_payment(call.output, command.cancel(wish))
 
 
 @contextmanager

@@ -52,6 +52,11 @@ def bump(
       assent bump 3f2a9c --fee 20sat/vB
     """
     wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
+    if is_relayed(call) and not intending:
+        from assent.cli.money.relayed import bump_relayed
+
+        bump_relayed(call, wallet, txid, wanted_fee, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
+        return
     with (
         paying(
             call,

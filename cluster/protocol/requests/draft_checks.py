@@ -62,6 +62,8 @@ def check_bump(spend: Spend, earlier: Spend, *, everything: bool = False) -> lis
     coins, old_coins = ({coin.outpoint for coin in version.inputs} for version in (spend, earlier))
     if not old_coins <= coins or (everything and coins != old_coins):
         raise _mismatch("a fee bump with other coins than the payment")
+    if everything and len(earlier.outputs) > 1:
+        raise _mismatch("a fee bump that also sends the change to the payee")
     if spend.fee_sats <= earlier.fee_sats:
         raise _mismatch("a fee bump that does not raise the fee")
     payees = [Payment(output.script_pubkey, output.amount_sats) for output in _without_change(earlier)]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from cluster.admin.draft_facts import spend_facts
 from cluster.admin.draft_verbs import DraftWeighed
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, payment_facts
 from cluster.features.phone.device.host import Journal
@@ -150,6 +150,10 @@ class Drafts(ABC):
             raise _empty_draft()
         if not payment.txid:
             raise bump_unverified()
+        if payment.txid == subject.spend.txid_hex:
+            raise UsageError(
+                "this payment already has that fee; choose a higher one", code="replacement-fee-too-low"
+            )
         sweeps = OwnPayments(self.journal, shown.wallet.wallet_id).stored.sweeps
         shown = replace(shown, is_sweep=any(txid[::-1].hex() == payment.txid for txid in sweeps))
         weighed = self._weigh(shown, bumps=payment.txid if self._is_relayed else "")

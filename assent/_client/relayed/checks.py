@@ -1,0 +1,61 @@
+"""Checks a fee bump or a swap that the first device drafted, and the receipt that it reports."""
+
+from __future__ import annotations
+
+import hashlib
+
+from assent.node import Node
+from cluster.admin.draft_verbs import WeighDraft
+from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
+from cluster.protocol.requests.draft_checks import check_payees
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.wallet_payloads import Drafted, PaymentShown
+from taproot import Invoice, Payment, Spend
+
+__all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
+
+
+def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) -> None:
+    """Act as `check_bump`, with the transaction that `node` has seen signed. A device without a node has none."""
+    payment = drafted.payment
+    if node is None or payment is None or not payment.txid:
+        raise Refused(
+            "this device has not seen that transaction signed, so it cannot check a replacement; "
+            "raise the fee on the first device",
+            code="bump-unverified",
+        )
+    name = subject.wallet.charter.name
+    node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, payment.kind == "sweep"))
+
+
+def check_lockup(spend: Spend, invoice: Invoice) -> None:
+    """Raise Misbehaviour unless `spend` pays one proven swap of `invoice`, and the rest as change."""
+    swaps = [out for out in spend.outputs if out.swap is not None and out.swap.invoice.text == invoice.text]
+    if len(swaps) != 1:
+        raise Misbehaviour(
+            "the first device drafted a payment that is not for this invoice, so this device rejects it; "
+            "the first device may be compromised: freeze the wallet on all devices",
+            code="draft-mismatch",
+        )
+    check_payees(spend, [Payment(swaps[0].script_pubkey, swaps[0].amount_sats)])
+
+
+def check_receipt(payment: PaymentShown, invoice: Invoice) -> None:
+    """Raise Waiting while a payment has no preimage of `invoice`, and PeerError if it never will have one."""
+    progress = payment.invoice
+    if progress is not None and progress.preimage:
+        preimage = bytes.fromhex(progress.preimage.zfill(64))
+        if hashlib.sha256(preimage).digest() != invoice.payment_hash:
+            raise PeerError("the first device reports a receipt of another invoice", code="malformed-reply")
+    elif progress is not None and progress.stage == "refunded":
+        raise PeerError(
+            "the provider did not claim the coins, and they are back in the wallet; "
+            "to pay again, ask for a new invoice",
+            code="swap-refunded",
+        )
+    else:
+        raise Waiting(
+            f"payment {payment.id[:12]} has no receipt yet; the first device says: {one_line(payment.explanation)}; "
+            "do not pay another way, and run the same command again to keep waiting",
+            code="awaiting-receipt",
+        )

@@ -1,0 +1,52 @@
+"""A computer that has only a node pays an invoice by a swap, and trusts neither the draft nor the receipt."""
+
+import pytest
+from money.test_from_a_partner import Partner
+from money.test_invoices import fresh, home, mined, pocket, provider, shop  # noqa: F401
+from msgspec.structs import replace
+
+from chain.source import ChainTx
+from cluster.admin.sessions import Sessions
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, GetStanding, Payee
+
+# ruff: noqa: F811 -- fixtures
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def partner(home, pocket, provider, monkeypatch):
+    pocket("swap", "offer", fresh(), "--provider", provider.url)  # the first device chooses the provider
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
+    with home.running():
+        yield Partner(pocket, monkeypatch)
+
+
+def test_an_invoice_is_paid_once_and_only_with_its_receipt(partner, pocket, provider):
+    text = fresh()
+    for _ in range(2):
+        waiting = partner("pay", text, "--key", "shop", fails=5)
+        assert (waiting["error"]["code"], waiting["outcome"]) == ("awaiting-receipt", "pending")
+    pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
+    pocket("swap", "list")
+    assert partner("pay", text, "--key", "shop")["preimage"] == shop(text).hex()
+    assert pocket.asked == 1
+
+
+def test_a_swap_of_another_invoice_is_not_confirmed(partner):
+    partner.lies(
+        DraftTransfer, lambda wish: partner.counter(replace(wish, payees=(Payee(fresh(), 0),)), "node0")
+    )
+    assert partner("pay", fresh(), fails=8)["error"]["code"] == "draft-mismatch"
+    assert partner.pocket.node.pool == {}
+
+
+def test_a_forged_receipt_is_not_believed(partner):
+    def forged(wish):
+        standing = partner.counter(wish, "node0")
+        invoice = replace(standing.payment.invoice, stage="paid", preimage="11" * 32)
+        return replace(standing, payment=replace(standing.payment, invoice=invoice))
+
+    partner.lies(GetStanding, forged)
+    failed = partner("pay", fresh(), fails=7)
+    assert (failed["error"]["code"], failed["outcome"]) == ("malformed-reply", "pending")
