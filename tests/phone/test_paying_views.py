@@ -9,7 +9,7 @@ from handset.standin import MEMBER
 from msgspec.structs import replace
 from worlds.btcd import MINER
 
-from cluster.errors import PeerError
+from cluster.errors import PeerError, UsageError
 from cluster.protocol.requests.wallet_payloads import Funds
 
 pytestmark = pytest.mark.slow
@@ -165,6 +165,42 @@ def test_a_payment_is_sent_at_the_chosen_speed_then_sped_up_and_cancelled(at, lo
     at.phone.press("Cancel the payment")
     at.phone.sees("Being cancelled")
     assert [one["spend"] for one in said(at, "pay")] == ["2", "bump", "cancel"]
+
+
+def test_above_the_highest_estimate_the_owner_types_a_rate(at, looked):
+    def draft(rate="", **_):
+        if not rate:
+            raise UsageError("the estimate is too high", code="fee-estimate-too-high")
+        fees = {"fee_sats": 155 * int(rate), "rate_kvb": 1000 * int(rate), "earlier_fee_sats": 310}
+        return {**DRAFT, **fees, "spend": rate}
+
+    at.worker.acts |= {
+        "draft": draft,
+        "draft-bump": lambda **args: {**draft(**args), "earlier": reports.shown(BROADCAST)},
+        "fees": lambda **_: {"speeds": []},
+        "pay": lambda **_: {"id": "", "payment": BROADCAST.id},
+        "payment": lambda **_: reports.shown(BROADCAST),
+    }
+    at.phone.press("Send")
+    at.phone.type("To", MINER)
+    at.phone.type("Amount", "600000")
+    at.phone.press("Continue")
+    at.phone.reads("extremely high")
+    looked(at.phone, "send-rate")
+    at.phone.type("Own fee rate", "600")
+    at.phone.press("Continue")
+    at.phone.reads("This draft pays 600 sat/vB")
+    looked(at.phone, "review-rate")
+    at.phone.press("Send")
+    at.phone.press("Speed up")
+    at.phone.reads("extremely high")
+    at.phone.type("Own fee rate", "700")
+    at.phone.press("Continue")
+    at.phone.reads("This draft pays 700 sat/vB")
+    looked(at.phone, "speed-up-rate")
+    at.phone.press("Pay the higher fee")
+    at.phone.at("payment")
+    assert [one["spend"] for one in said(at, "pay")] == ["600", "700"]
 
 
 def test_max_sends_everything_only_while_the_field_shows_it(at):

@@ -9,6 +9,7 @@ import { carry } from "./carry.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
+import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
@@ -99,15 +100,15 @@ function more(app, one) {
 
 function acts(app, one) {
   const { wallet, id, payment } = one;
-  const replace = (view, act) => async () => app.go(view, await app.phone.act(act, { wallet, payment: id }));
+  const cancel = async () => app.go("cancel", await app.phone.act("draft-cancel", { wallet, payment: id }));
   const signAgain = async () => { await app.proven({ do: "lend" }); await app.again(); };
   const first = [
     one.isAsked && button(t("payment.review"), () => app.go("approval", { id: one.request.id }, { replace: true }), "yes"),
     one.stage === "sign-again" && !one.isAsked && button(t("payment.sign-again"), signAgain, "yes key"),
   ].filter(Boolean);
   const changes = [
-    payment?.can_bump && button(t("bump.button"), replace("bump", "draft-bump"), "no"),
-    payment?.can_cancel && button(t("cancel.button"), replace("cancel", "draft-cancel"), "no"),
+    payment?.can_bump && button(t("bump.button"), () => speedUp(app, wallet, id), "no"),
+    payment?.can_cancel && button(t("cancel.button"), cancel, "no"),
   ].filter(Boolean);
   return [...first, changes.length > 0 && el("div", { class: "side-by-side" }, changes), button(t("do.done"), app.home, first.length ? "no" : "")];
 }

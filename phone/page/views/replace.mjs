@@ -2,14 +2,31 @@
 import { money } from "../amounts.mjs";
 import { button, card, details, facts } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { ownRate } from "./own-rate.mjs";
+import { ownRate, rateCard, withAnyRate } from "./own-rate.mjs";
 import { confirm, notices, whoApproves } from "./review.mjs";
 import { detailRows, payees, totalRow, warnings } from "./spend.mjs";
 
 const bumpAt = async (app, { wallet, earlier }, rate) =>
   app.go("bump", { ...(await app.phone.act("draft-bump", { wallet, payment: earlier.id, rate })), rate }, { replace: true });
 
-export const bump = (app, one) => ({
+// Show the draft of a higher fee, or ask for a rate if the estimate is too high to be used unasked.
+export async function speedUp(app, wallet, id) {
+  const one = await app.phone.act("draft-bump", { wallet, payment: id }).catch((error) => {
+    if (error.code !== "fee-estimate-too-high") throw error;
+    return { wallet, earlier: { id }, why: error.message };
+  });
+  await app.go("bump", one);
+}
+
+const rateForm = (app, one) => ({
+  title: t("bump.title"),
+  lead: one.why,
+  back: app.back,
+  body: [rateCard()],
+  acts: [button(t("do.continue"), () => withAnyRate((rate) => bumpAt(app, one, rate)))],
+});
+
+const bumpReview = (app, one) => ({
   title: t("bump.title"),
   lead: t("bump.lead"),
   back: app.back,
@@ -23,6 +40,8 @@ export const bump = (app, one) => ({
   ],
   acts: [button(t("bump.confirm"), () => confirm(app, one), "key"), button(t("bump.keep"), app.back, "no")],
 });
+
+export const bump = (app, one) => (one.payments ? bumpReview(app, one) : rateForm(app, one));
 bump.dated = true;
 
 export function cancel(app, one) {

@@ -7,6 +7,7 @@ import { t } from "../text.mjs";
 import { inBtc, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { hasChannels } from "./channels.mjs";
+import { withAnyRate } from "./own-rate.mjs";
 
 const input = (id) => document.getElementById(id);
 
@@ -108,7 +109,7 @@ export async function send(app, form) {
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
     const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };
     const other = await byChannel(app, order);
-    const found = other ?? await app.phone.act("draft", order).catch((error) => {
+    const found = other ?? await withAnyRate((rate) => app.phone.act("draft", Object.assign(order, rate && { rate }))).catch((error) => {
       throw error.code === "insufficient-funds" && isHeld(held) ? new Failure(t("send.held"), { field: "amount" }) : error;
     });
     history.replaceState({ name: "send", args: kept }, "");

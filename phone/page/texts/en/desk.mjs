@@ -101,10 +101,6 @@ export default {
   "desk.sends-elsewhere.viewer": "This device only looks and receives. Payments and batches are started on {first}, or on another device that holds a key share.",
   "desk.send.to.hint": "Payee's name, address or Lightning invoice",
   "desk.payee-count": { one: "{number} payee", other: "{number} payees" },
-  "speed.own": "Own fee rate (sat/vB)",
-  "speed.own.hint": "This draft pays {rate} sat/vB.",
-  "speed.own.use": "Use",
-  "speed.own.unused": "This draft does not have that rate yet. Press Use, and check the new fee.",
 
   "desk.payees.loading": "Reading the payees…",
   "desk.payees.none": "No payee is known yet.",
@@ -288,7 +284,6 @@ export default {
   "error.no-address-lane": "This device must first ask {first} for addresses. Press Check under Devices in the overview, and try again.",
   "error.unknown-payee": "This is neither an address nor the name of a known payee. Payees lists the names.",
   "error.ambiguous-payee": "Several addresses have this name. Choose one under Payees, or enter the address.",
-  "error.invalid-fee-rate": "Enter a number of sat/vB above zero, such as 3 or 2.5.",
   "error.invalid-period": "Choose two dates from 1970 on, the earlier one first.",
   "error.scan-unfinished": "The history is still being read from the Bitcoin network. Try again in a few minutes.",
 };
