@@ -9,7 +9,7 @@ from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.protocol.messages.heads import BEATS_AT_ONCE, OLDER_VOTERS
+from cluster.protocol.messages.heads import BEATS_AT_ONCE
 from cluster.protocol.messages.kinds import (
     Beats,
     Busy,
@@ -26,6 +26,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
 )
 from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.messages.tails import OLDER_VOTERS
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.request_store import HasQuota
 from cluster.protocol.roster.roster import Roster

@@ -52,6 +52,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
     notifying = [rule.name for rule, _ in denied if rule.notify]
     notifying += [fitting.name] if fitting is not None and fitting.notify else []
     decided = () if fitting is None else (apply_tier(fitting, profile, facts),)
+    asked = fitting is not None and all(was_asked(fitting, result, facts) for result in decided)
     undecided = tuple(_undecided_requirements(tier, profile, facts) for tier in tiers.undecided)
     return Layer(
         (
@@ -63,7 +64,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
         tuple(f"rule `{name}` of {profile.name} matched a spend" for name in notifying),
         # An undecidable rule refuses the spend, but is not enough to freeze the wallet.
         any(result.freezes for result in decided) or any(rule.freeze and hit.surely for rule, hit in denied),
-        (fitting is not None and was_asked(fitting, decided[0], facts)) if has_allowance(profile) else None,
+        asked if has_allowance(profile) else None,
     )
 
 

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible, Field
+from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Count, Millis, SignedMessage
 
 MAX_WALLETS = 64
@@ -76,6 +76,3 @@ class HeadRelay(Extensible, frozen=True):
 
     kind: Count
     letter: SignedMessage
-
-
-OLDER_VOTERS = Field(23, "Beats", "older_voters", bytes)

@@ -86,6 +86,9 @@ ADDRESS_TOKEN = Field(21, "AddressKeyRecord", "token", bytes)
 TOKEN_MAX_UNPAID = Field(22, "TokenRecord", "max_unpaid", int)
 """A token without it has no limit of its own. With 0, the limit follows from the wallet's gap limit."""
 
+OLDER_VOTERS = Field(23, "Beats", "older_voters", bytes)
+"""The first four bytes of the key of each node and approver that the coordinator has seen with release 12 or 13."""
+
 PAYMENT_LIFE = Field(41, "PaymentRecord", "life_ms", int)
 FRONT_END = Field(43, "PaymentRecord", "front_end", str)
 ATTEMPT_LIFE = Field(45, "AttemptRecord", "life_ms", int)
@@ -96,6 +99,7 @@ FIELDS: tuple[Field[Any], ...] = (
     TOKEN_EXPIRES,
     ADDRESS_TOKEN,
     TOKEN_MAX_UNPAID,
+    OLDER_VOTERS,
     PAYMENT_LIFE,
     FRONT_END,
     ATTEMPT_LIFE,

@@ -13,9 +13,10 @@ from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
-from cluster.protocol.messages.heads import MAX_WALLETS, OLDER_VOTERS, TAG_BYTES
+from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES
 from cluster.protocol.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.protocol.messages.statements import Statement, read_statement, statement_of
+from cluster.protocol.messages.tails import OLDER_VOTERS
 from cluster.protocol.records.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster

@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
+from worlds.older_release import run_older
 
 from assent._device.doctor import ProblemCode, find_problems
 from assent._device.policies.upgrade import UpgradeAvailable
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.previous_policies import PREVIOUS_POLICIES
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.io.settings.payees import with_payee
 from cluster.signer.node.owner_commands import PolicyProposed
@@ -141,3 +143,42 @@ def test_a_stopped_node_writes_the_policy_to_a_file(make, upgrade):
         code, said = upgrade("--set-up", "solo", "--out", "new.yaml")
         assert (code, Path("new.yaml").read_text()) == (0, said["text"])
     assert run(["policy", "lint", "--offline", "new.yaml"]) == 0
+
+
+def test_the_screen_is_in_words(make, capsys):
+    mine = "  - {name: mine, when: {pays_only: friends, sent_up_to: 9sat}, then: ask}\n  - name: larger"
+    text = with_payee(PREVIOUS_POLICIES["solo"], "friends", BOB).replace("  - name: larger", mine)
+    with make(text.replace("0.1btc", "0.2btc")).running():
+        capsys.readouterr()
+        assert run(["policy", "upgrade", "--dry-run", *AT_NODE]) == 0
+    screen = capsys.readouterr().err
+    assert "kept: your list `friends`\n" in screen
+    assert "kept: your tier `mine`\n" in screen
+    assert "approved spends no longer count against its budget" in screen
+    assert not {"{", "["} & set(screen)
+
+
+@pytest.mark.parametrize("older", [(), ("ann",), ("ann", "ben")])
+def test_it_names_the_treasurers_that_cannot_read_the_new_keys(tmp_path, monkeypatch, upgrade, older):
+    monkeypatch.chdir(tmp_path)
+    home = Home.make(
+        tmp_path, PREVIOUS_POLICIES["company"], people=dict.fromkeys(("ann", "ben", "cara"), ("treasurer",))
+    )
+    run_older(home.world, *older, revision=8)
+    for name in older:
+        home.world.restart(name)
+    home.world.run(ms=40_000)
+    with home.running():
+        assert upgrade("--dry-run")[1]["older"].startswith(
+            f"{' and '.join(older)} last" if older else "a node"
+        )
+        if len(older) == 2:
+            error = upgrade()[1]["error"]
+            assert (error["code"], "ann and ben" in error["text"], pending(home)) == (
+                "policy-change-locked",
+                True,
+                [],
+            )
+        said = upgrade("--rescue-to", RESCUE)[1]
+    assert (said["state"], RESCUE in said["text"]) == ("pending", True)
+    assert ("counts: unasked}" in said["text"]) == (len(older) < 2)
