@@ -142,7 +142,9 @@ def _text(request: OpenRequest, roster: Roster) -> str:
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
     rows += spend_rows(
-        describe(subject.spend, request.replaces), named_payments(subject), requester_says(subject)
+        [*describe(subject.spend, request.replaces), *request.precedents],
+        named_payments(subject),
+        requester_says(subject),
     )
     rows.append(f"  match words: {request_words(subject.request_id)}")
     is_sending = subject.is_channel_payment and view.state == "signing"
@@ -164,7 +166,7 @@ def _facts(request: OpenRequest, roster: Roster) -> Facts:
         "expires_at_ms": view.expires_at_ms,
         "sent_sats": subject.spend.sent_sats,
         "fee_sats": subject.spend.fee_sats,
-        "lines": list(describe(subject.spend, request.replaces)),
+        "lines": [*describe(subject.spend, request.replaces), *request.precedents],
         "note": subject.note,
         "payments": named_payments(subject),
         "requester_says": requester_says(subject),

@@ -61,12 +61,14 @@ class Answered:
     """A device's requests, and its last word on each transaction. `me` is its identity key."""
 
     def __init__(self, me: bytes) -> None:
-        self._me = me
+        self.me = me
         self.count = 0
         """How many records have been read."""
         self.revision = 0
         """How many of those were about requests."""
         self.requests: dict[bytes, Asked] = {}
+        self.replied_at_ms: dict[bytes, int] = {}
+        """The time of an approver's latest reply, by spend id."""
         self._owner: dict[bytes, bool] = {}
         self._policy_refused: set[bytes] = set()
         self._signed: set[bytes] = set()
@@ -148,10 +150,11 @@ class Answered:
                 self._judged(entry)
             case AnswerRecord():
                 self._answered(entry.request_id, entry.spend_id, yes=entry.yes)
-            case ApproverReplyRecord(word=word) if header_of(word.letter).sender == self._me:
+            case ApproverReplyRecord(word=word) if header_of(word.letter).sender == self.me:
                 reply = stored_message(word)
                 assert isinstance(reply.body, ApproverReply)
                 self._answered(reply.header.request_id, reply.body.spend_id, yes=reply.body.yes)
+                self.replied_at_ms[reply.body.spend_id] = reply.body.said_at_ms
             case SignedRecord():
                 self._signed.add(entry.spend_id)
             case FinalRecord() if entry.request_id in self.requests:

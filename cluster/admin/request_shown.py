@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.pending import RequestShown
+from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import (
     approvals_at_node,
     grounds_at_node,
@@ -33,13 +34,14 @@ def request_shown(
     unusual = Unusual.of(subject.spend, replaced_here(judge, subject))
     gate = judge.channel_gates.get(ticket.wallet_id)
     funding = "" if gate is None else gate.check(subject).funding
+    earlier = precedents_at_node(node, ticket, ticket.made_at_ms if now is None else now.wall_ms)
     shown = RequestShown(
         id=subject.request_id.hex(),
         wallet=subject.wallet.charter.name,
         state=ticket.state,
         expires_at_ms=ticket.expires_at_ms,
-        lines=[*([funding] if funding else []), *describe(subject.spend, unusual.replaces)],
-        warnings=list(unusual.lines()),
+        lines=[*([funding] if funding else []), *describe(subject.spend, unusual.replaces), *earlier],
+        warnings=[*unusual.lines(), *earlier],
         why=list(lines),
         reasons=list(ticket.judgement.reasons),
         decision=Decision(ticket.judgement.decision).name.lower(),

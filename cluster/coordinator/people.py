@@ -54,6 +54,11 @@ def _body(reply: Mail) -> ApproverReply:
     return reply.letter.body
 
 
+def _heeds(job: Job, reply: ApproverReply) -> bool:
+    """Return True if the nodes still need a reply. A client must not evade a rejection by withdrawing first."""
+    return job.state in {State.OPEN, State.REFUSED} or (job.state == State.CLOSED and not reply.yes)
+
+
 class PeopleHandler:
     """The part of the coordinator that handles approvers' queries and replies."""
 
@@ -149,7 +154,7 @@ class PeopleHandler:
     def _fault(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> str:
         """Return the error code for a reply that the nodes would reject, or "" if it is valid."""
         subject = job.subject
-        if job.state not in {State.OPEN, State.REFUSED}:
+        if not _heeds(job, body):
             return f"request-{job.state}"
         try:
             read_person(message.signed, self._roster, turn.now.wall_ms)
@@ -256,10 +261,8 @@ class PeopleHandler:
             self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
     def _relay(self, job: Job, turn: Turn) -> None:
-        if job.state not in {State.OPEN, State.REFUSED}:
-            return
         for reply in self._replies.get(job.subject.request_id, {}).values():
-            for node in self._lacking(job, reply, turn):
+            for node in self._lacking(job, reply, turn) if _heeds(job, _body(reply)) else ():
                 reply.told_at_ms[node] = turn.now.monotonic_ms
                 if node not in job.verdicts:
                     self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)

@@ -99,7 +99,12 @@ class RequestView:
         self.faults.pop(sender, None)
         if self.said is not None:
             self.taken_by.add(sender)
-        if status.state in {StatusState.FINAL, StatusState.EXPIRED, StatusState.CLOSED}:
+        # For as long as a coordinator has the verdicts on a closed request, it relays a rejection to those nodes.
+        is_relayed = (
+            self.body is not None and not self.body.yes and any(node.verdict for node in status.nodes)
+        )
+        is_closed = status.state == StatusState.CLOSED and not is_relayed
+        if is_closed or status.state in {StatusState.FINAL, StatusState.EXPIRED}:
             self.ended_at.add(sender)
         else:
             self.ended_at.discard(sender)

@@ -6,8 +6,9 @@ import os
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from types import TracebackType
-from typing import Protocol, Self
+from typing import TYPE_CHECKING, Protocol, Self
 
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client import Client
@@ -31,6 +32,9 @@ from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import CoordinatorEntry
 from policy.profile.spend_words import Earlier
 from taproot import Spend
+
+if TYPE_CHECKING:
+    from cluster.admin.answered import Answered
 
 __all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection", "check_member"]
 
@@ -259,6 +263,7 @@ class PersonConnection(_Connection):
         except ValueError as error:
             raise StateError(f"{party.datadir.database}: {error}", code="invalid-record") from None
         self.person.members.carried = carried
+        self._answered: Answered | None = None
         super().__init__(self.person, party, keys, entries, party.config.socks)
 
     def carry(self) -> None:
@@ -277,6 +282,14 @@ class PersonConnection(_Connection):
             if identity != first and self._reached(endpoint):
                 self.send(self.person.use_coordinator(identity, now(), os.urandom(32)))
                 yield
+
+    @property
+    def answered(self) -> Answered:
+        """The index of the requests that this approver has answered."""
+        from cluster.admin.answered import Answered  # imported late: a client has no use for it
+
+        self._answered = self._answered or Answered(self._party.part.identity)
+        return self._answered.add(islice(self._party.records, self._answered.count, None))
 
     def replaced_by(self, spend: Spend) -> tuple[Earlier, ...]:
         """Return the spends that this approver approved earlier and that conflict with `spend`."""

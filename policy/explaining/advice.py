@@ -16,6 +16,7 @@ from policy.explaining.prose_words import CONDITION_WORDS, counted, listed, peop
 from policy.judging import tags
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS
+from policy.judging.deciding import AFTER_A_REJECTION
 from policy.judging.facts import Facts
 from policy.judging.rules import dust_limit
 from policy.judging.when_people import approvers, missing
@@ -209,6 +210,8 @@ def _deny(look: Look) -> str:
 
 def _people(look: Look) -> str:
     tier = look.tier
+    if AFTER_A_REJECTION in look.reason.text:
+        return "that approver's approval, or the end of the 7 days for which a rejection covers its payees"
     if tier is None or tier.then.ask is None:
         return "approval by the required approvers"
     ask = tier.then.ask

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from policy.judging import tags
 from policy.judging.facts import Facts, PersonSaid
 from policy.judging.granting import Covered, covering, has_ordinary_fee
-from policy.judging.when_people import approvers, missing, unknown
+from policy.judging.when_people import approvers, awaited_refusers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
 from policy.profile.wording import duration, remaining_of, shown
@@ -68,6 +68,8 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     answered = covered.grant is not None and not action.grant
     asked = [] if action.ask is None else _approval_reasons(tier, action.ask, facts, answered=answered)
     waited, until_ms = ([], None) if action.wait is None else _delay_reasons(tier, action.wait, facts)
+    refusers = awaited_refusers(action, facts)
+    asked += [_refuser_reason(tier, name) for name in refusers]
     reasons += [*asked, *waited]
     if not reasons:
         reasons.append(Reason(tags.TIER, tier.line, f"tier `{tier.name}` approves", Outcome.APPROVE))
@@ -84,8 +86,17 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
         number=action.ask is not None and action.ask.match and owner,
         unlocked=tier.unlocked and owner,
         wait_until_ms=until_ms,
+        awaited_people=refusers,
         tallies=() if action.ask is None else _tallies(action.ask, facts),
     )
+
+
+AFTER_A_REJECTION = "because of a rejection in the last 7 days"
+
+
+def _refuser_reason(tier: Tier, name: str) -> Reason:
+    text = f"tier `{tier.name}` needs the approval of {shown(name)}, {AFTER_A_REJECTION}"
+    return Reason(tags.ASK_PEOPLE, tier.line, text, Outcome.ASK)
 
 
 _CLOCK_UNTRUSTED = "the age of an approval is unknown until the clock is confirmed"

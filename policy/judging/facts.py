@@ -194,6 +194,8 @@ class Facts(Struct, frozen=True, dict=True):
     """Those of this spend's payees that the wallet has paid through channels."""
     intent_paid_by: bytes | None = None
     """The spend id of the payment through channels that has used `intent`."""
+    refusers: tuple[PersonSaid, ...] = ()
+    """The approvers' recent rejections of other spends to a payee of this one."""
     assumed_tip: int | None = None
     """The height from which a payment's last block counts in a test or a replay that has no facts of the chain."""
 

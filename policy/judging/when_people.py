@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from policy.judging.condition import LIMITS, WHEN, Condition, Said, ordered, typed
 from policy.judging.facts import Facts, PersonSaid
+from policy.profile.actions import Action
 from policy.profile.profile import Profile
 from policy.profile.read_values import read_people, read_whos
 from policy.profile.values import People, Words
@@ -32,6 +35,27 @@ def approvers(facts: Facts, within_ms: int | None = None) -> tuple[PersonSaid, .
         if reply.yes and not too_old and reply.name not in excluded:
             approvals[reply.name] = reply
     return tuple(approvals.values())
+
+
+def heeds(action: Action, roles: Iterable[str]) -> bool:
+    """Return True if a tier with this action refuses a spend that an approver with these roles has rejected."""
+    held = set(roles)
+    if action.wait is not None and held.intersection(action.wait.cancel):
+        return True
+    if action.ask is None:
+        return False
+    asked = {role for role, _ in action.ask.people.groups}
+    return bool(held & asked if asked else action.ask.distinct)
+
+
+def awaited_refusers(action: Action, facts: Facts) -> tuple[str, ...]:
+    """Return who must still approve a spend in a tier, because they have rejected another one to its payee.
+
+    The requester's approval lifts their own rejection too, although it never counts towards a tier's number.
+    """
+    replied = {reply.name for reply in facts.people}
+    heeded = (refuser.name for refuser in facts.refusers if heeds(action, refuser.roles))
+    return tuple(name for name in dict.fromkeys(heeded) if name not in replied)
 
 
 def unknown(facts: Facts) -> str:

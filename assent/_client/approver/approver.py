@@ -18,6 +18,7 @@ from assent._client.approver.shown_ids import check_prefix, store_shown
 from assent._client.values import rescue_coordinator_of
 from assent.events import Event, Level, Progress
 from cluster.admin.pending import Approvals
+from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.request_details import approvals_at_approver
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting
@@ -108,18 +109,21 @@ class ClocksDiffer(Event, frozen=True):
 class OpenRequest:
     """A signing request that an approver can review.
 
-    `replaces` lists the transactions that were signed earlier and spend some of the same coins.
+    `replaces` lists the transactions that were signed earlier and spend some of the same coins. `precedents`
+    are the warnings about earlier refusals of its payees, and about payments that it repeats.
     """
 
     view: RequestView
     replaces: tuple[Earlier, ...]
     approvals: Approvals
+    precedents: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, connection: PersonConnection, view: RequestView) -> OpenRequest:
         """Add to a downloaded request what this device knows about it."""
         approvals = approvals_at_approver(connection.person, view)
-        return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals)
+        earlier = precedents_at_approver(connection.person, view, connection.answered, now().wall_ms)
+        return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals, tuple(earlier))
 
 
 @dataclass(frozen=True, slots=True)

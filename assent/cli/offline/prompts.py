@@ -18,6 +18,7 @@ from assent.cli.request_rows import spend_rows
 from assent.cli.terminal import with_btc
 from assent.events import Level
 from cluster.admin.node_facts import replaced_here
+from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
 from cluster.protocol.machine.step import ApprovalPrompt, Now
@@ -79,6 +80,8 @@ class OwnerPrompts:
         lines = describe(subject.spend, replaced_here(judge, subject))
         for row in spend_rows(lines, named_payments(subject), requester_says(subject)):
             self.tell(row)
+        for warning in precedents_at_node(self.signer.premises.node, ticket, ticket.made_at_ms):
+            self.tell(f"  {warning}", Level.WARNING)
         self.tell("\n".join(self._answer_rows(ticket, others)))
         self.tell(f"  match words: {request_words(subject.request_id)}\n")
 

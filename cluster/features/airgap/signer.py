@@ -68,7 +68,7 @@ class ReserveHandler(Part):
             return None
         nonces = verdicts.batch(ticket, holder, ticket.expires_at_ms, turn)
         return OrderEntry(
-            turn.write(ticket, Kind.VERDICT, coordinator, ticket.verdict(turn)),
+            turn.write(ticket, Kind.VERDICT, coordinator, verdicts.verdict(ticket, turn)),
             turn.write(ticket, Kind.NONCES, coordinator, nonces),
         )
 

@@ -22,6 +22,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Head, Record
+from cluster.protocol.records.precedents import ApprovalRecord
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
 from curve import tagged_hash
@@ -97,6 +98,11 @@ def payee_mark(wallet_id: bytes, script_pubkey: bytes) -> bytes:
     return _mark(b"p", wallet_id, script_pubkey)
 
 
+def payment_mark(payee: bytes, sats: int) -> bytes:
+    """Return the index key of the signed, booked or approved payments of an amount to a payee, from any wallet."""
+    return _mark(b"a", b"", payee + sats.to_bytes(8, "big"))
+
+
 def invoice_mark(payment_hash: bytes) -> bytes:
     """Return the key for looking up a Lightning invoice's swaps. It spans wallets, as one preimage claims them all."""
     return _mark(b"i", b"", payment_hash)
@@ -160,12 +166,16 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield request_mark(entry.request_id)
             yield from {coin_mark(wallet_id, txid, vout) for txid, vout in entry.outpoints}
             yield from {payee_mark(wallet_id, script) for script, _ in entry.payments}
+            yield from {payment_mark(*payment) for payment in entry.payments}
+        case ApprovalRecord():
+            yield from {payment_mark(*payment) for payment in entry.payments}
         case SwapRecord():
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
         case ChannelItemRecord(is_open=False):
             yield from (channel_item_mark(wallet_id, entry.shelf, key) for key in entry.keys)
         case PaymentBooked():
             yield from (request_mark(entry.request_id), hash_mark(entry.payment_hash))
+            yield payment_mark(entry.payee, entry.sats)
             yield from (intent_mark(entry.intent),) if entry.intent else ()
         case PaymentsEnded():
             yield from {hash_mark(payment_hash) for _, payment_hash, _ in entry.ends}

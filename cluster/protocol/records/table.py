@@ -111,6 +111,7 @@ from cluster.protocol.records.offline import (
     StatementsWanted,
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
+from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -159,6 +160,8 @@ KINDS: dict[str, type[Body]] = {
     "answer": AnswerRecord,
     "unlocked-answer": UnlockedAnswerRecord,
     "person-said": ApproverReplyRecord,
+    "refusal": RefusalRecord,
+    "approval": ApprovalRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,
     "peer-refused": PeerRefusedRecord,

@@ -1,9 +1,11 @@
-"""The codes by which a verdict reports what its request waits for. They are no reasons, and name no amount or list.
+"""The codes by which a verdict reports on its request. They are no reasons, and name no limit or list.
 
 `waited-60s-of-259200s` is the wait for other nodes (`quorum.or_after`); a device that cannot count the time itself
 writes `reported-` for `waited-`. The others are only displayed: `people-1-of-2-treasurer` counts a role's approvals,
 `people-1-of-3` those of different people, `needs-person-ann` names an approver who must answer, `needs-owner` the
-node's owner, and `delay-until-1767225600` the Unix time at which a delay ends.
+node's owner, and `delay-until-1767225600` the Unix time at which a delay ends. `repeat-of-5f0c1234` names a signed
+request that paid the same, and `refused-…` has the fields of a `PayeeRefused`. In a refusal, `output-3` names an output
+whose payee the node refuses at any amount.
 """
 
 from __future__ import annotations
@@ -11,16 +13,23 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
+from cluster.protocol.requests.precedents import PayeeRefused
 from policy.quorum import RoleWait
 from policy.verdict import Judgement, Tally
 
 NEEDS_OWNER = "needs-owner"
 
+MAX_REFUSALS_TOLD = 4
+"""The most earlier refusals in one verdict."""
+
 _AGE = re.compile(r"(waited|reported)-([0-9]{1,10})s-of-([0-9]{1,10})s")
 _TALLY = re.compile(r"people-([0-9]{1,3})-of-([0-9]{1,3})(?:-(.+))?")
 _PERSON = re.compile(r"needs-person-(.+)")
 _DELAY = re.compile(r"delay-until-([0-9]{1,10})")
-_REPORTS = (_AGE, _TALLY, _PERSON, _DELAY, re.compile(NEEDS_OWNER))
+_REPEAT = re.compile(r"repeat-of-([0-9a-f]{8})")
+_REFUSED = re.compile(r"refused-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9]{1,16})-([0-9a-f]{16})")
+_OUTPUT = re.compile(r"output-([0-9]{1,4})")
+_REPORTS = (_REPEAT, _REFUSED, _OUTPUT, _AGE, _TALLY, _PERSON, _DELAY, re.compile(NEEDS_OWNER))
 
 
 def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
@@ -66,6 +75,39 @@ def people_in(codes: Iterable[str]) -> list[str]:
 def delay_end_in(codes: Iterable[str]) -> int | None:
     """Return the wall time in milliseconds at which the delay that a verdict reports ends, or None."""
     return max((int(match[1]) * 1000 for match in _matches(_DELAY, codes)), default=None)
+
+
+def repeat_code(request_id: bytes) -> str:
+    """Return the verdict code that says that this node has signed the same payment in another request."""
+    return f"repeat-of-{request_id.hex()[:8]}"
+
+
+def repeat_in(codes: Iterable[str]) -> str:
+    """Return the start of the id of the request that a verdict says is repeated, or ""."""
+    return next((match[1] for match in _matches(_REPEAT, codes)), "")
+
+
+def refusal_code(refusal: PayeeRefused) -> str:
+    """Return the verdict code that reports an earlier refusal of a payee."""
+    return f"refused-{refusal.output}-{refusal.more}-{refusal.at_s}-{refusal.sats}-{refusal.party.hex()}"
+
+
+def refusals_in(codes: Iterable[str]) -> list[PayeeRefused]:
+    """Return the earlier refusals that a verdict's codes report."""
+    return [
+        PayeeRefused(int(match[1]), int(match[2]), int(match[3]), int(match[4]), bytes.fromhex(match[5]))
+        for match in _matches(_REFUSED, codes)
+    ]
+
+
+def output_code(index: int) -> str:
+    """Return the verdict code that names an output whose payee is refused at any amount."""
+    return f"output-{index}"
+
+
+def outputs_in(codes: Iterable[str]) -> set[int]:
+    """Return the indexes of the outputs whose payees a verdict refuses at any amount."""
+    return {int(match[1]) for match in _matches(_OUTPUT, codes)}
 
 
 def _matches(pattern: re.Pattern[str], codes: Iterable[str]) -> Iterator[re.Match[str]]:

@@ -16,6 +16,7 @@ from cluster.protocol.messages.kinds import NO_ID, Decision
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.precedents import EarlierRefusal
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.chain_report import ChainReport
@@ -160,6 +161,8 @@ class Replies(Struct, frozen=True):
     people: tuple[PersonReply, ...] = ()
     wait: WaitStart | None = None
     peers: PeerReplies = PeerReplies()
+    refusals: tuple[EarlierRefusal, ...] = ()
+    """The rejections of any request to a payee of this spend."""
 
 
 NO_REPLIES = Replies()

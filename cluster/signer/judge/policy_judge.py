@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.kinds import NO_ID, Decision
+from cluster.protocol.messages.kinds import MAX_CODES, NO_ID, Decision
 from cluster.protocol.records.channel_payments import PaymentRecord
 from cluster.protocol.records.clocks import SpendsMoved
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
@@ -23,7 +24,8 @@ from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.requests.intents import intended
-from cluster.protocol.requests.report_codes import need_codes
+from cluster.protocol.requests.precedents import BINDS_MS
+from cluster.protocol.requests.report_codes import need_codes, output_code
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import PersonEntry, Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
@@ -45,6 +47,7 @@ from cluster.signer.judge.judgement import (
 )
 from cluster.signer.judge.listed import ShiftedDates
 from cluster.signer.judge.profiles import Profiles, ReadPolicy, Texts
+from cluster.signer.judge.refusers import binding
 from cluster.signer.judge.shadow import Shadow
 from cluster.signer.judge.suspensions import VOID_REQUESTS, Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
@@ -156,11 +159,14 @@ class PolicyJudge(Timekeeper):
         age_ms = 0 if wait is None else self.corrections.elapsed_ms(wait.moment, self.budget_time(now))
         return AgeFacts(age_ms, False, peers.refused, peers.refused_before, may_end=peers.are_known)
 
-    def _judge_again_at_ms(self, result: PolicyJudgement, now: Now) -> int | None:
-        """Return the time on the policy clock at which the next of a judgement's delays ends, or None."""
+    def _judge_again_at_ms(self, result: PolicyJudgement, facts: Facts, now: Now) -> int | None:
+        """Return the time on the policy clock at which the next of a judgement's delays or refusals ends, or None."""
         ends = [] if result.wait_until_ms is None else [result.wait_until_ms + self._ahead_ms]
         if result.role_wait is not None and result.role_wait.left_ms:
             ends.append(self.budget_time(now) + result.role_wait.left_ms)
+        if result.outcome is Outcome.ASK:
+            awaited = (refuser for refuser in facts.refusers if refuser.name in result.awaited_people)
+            ends += (refuser.at_ms + self._ahead_ms + BINDS_MS for refuser in awaited)
         return min(ends, default=None)
 
     def _needs(self, result: PolicyJudgement, now: Now) -> tuple[str, ...]:
@@ -238,7 +244,7 @@ class PolicyJudge(Timekeeper):
             asks_owner=result.asks_owner,
             number=result.number,
             unlocked=result.unlocked,
-            wait_until_ms=self._judge_again_at_ms(result, now),
+            wait_until_ms=self._judge_again_at_ms(result, facts, now),
             notices=result.notices,
             freezes=result.freezes,
             grant=b"" if booking is None else booking.grant,
@@ -248,7 +254,7 @@ class PolicyJudge(Timekeeper):
             shadow=self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts),
             chain=facts.chain,
             role_wait=result.role_wait,
-            reports=self._needs(result, now),
+            reports=(*self._needs(result, now), *_forbidden(profile, facts, result)),
         )
 
     def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:
@@ -300,6 +306,7 @@ class PolicyJudge(Timekeeper):
             chain_unknown=chain if isinstance(chain, ChainUnknown) else None,
             owner_said=_owner_reply(replies.owner, ahead_ms),
             people=tuple(self._approver_replies(subject, replies)),
+            refusers=self._refusers(subject, replies, book, now),
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
             age=self._age(replies, now),
@@ -339,6 +346,17 @@ class PolicyJudge(Timekeeper):
                     continue
             if isinstance(person, PersonEntry):
                 yield PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - self._ahead_ms)
+
+    def _refusers(self, subject: Subject, replies: Replies, book: Book, now: Now) -> tuple[PersonSaid, ...]:
+        """Return the rejections of the request's payees that bind it. None binds a rescue, or outlasts a suspension."""
+        wallet_id, ahead_ms = subject.wallet.wallet_id, self._ahead_ms
+        counted = [one for one in replies.refusals if not self.suspensions.fault(one.identity, wallet_id)]
+        profile = self.profiles.profile_for(wallet_id)
+        if not counted or profile is None or is_rescue(profile, subject.spend):
+            return ()
+        return tuple(
+            binding(counted, subject, self._roster, book, self.budget_time(now) - ahead_ms, ahead_ms)
+        )
 
     def wallet_facts(self, wallet: Wallet) -> WalletFacts:
         """Return the facts about a wallet that the policy uses."""
@@ -425,6 +443,15 @@ def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
     if reply is None:
         return None
     return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)
+
+
+def _forbidden(profile: Profile, facts: Facts, result: PolicyJudgement) -> Iterator[str]:
+    """Yield a code for the first outputs of a refused batch whose payees are refused at any amount."""
+    is_batch = len(facts.spend.outputs_to_others) > 1
+    if is_batch and result.outcome is Outcome.REFUSE and not result.freezes and not facts.frozen:
+        from policy.judging.forbidden import forbidden_outputs  # imported late: few requests get here
+
+        yield from map(output_code, islice(forbidden_outputs(profile, facts), MAX_CODES // 2))
 
 
 def _telling(result: PolicyJudgement, profile: Profile, facts: Facts) -> list[Reason]:

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, PersonReceipt, SignedMessage
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.node.ticket import Ticket
+from cluster.signer.node.refused_payees import Said
+from cluster.signer.node.ticket import State, Ticket, TicketTrace
 from cluster.signer.node.tickets import Tickets
 from cluster.signer.node.verdicts import Verdicts
 
@@ -33,9 +35,10 @@ class People:
             return  # the coordinator may not know that yet
         reply = read_person(signed_reply, self._roster, turn.now.wall_ms)
         if (ended := self._tickets.trace(message.header.request_id)) is not None:
+            self._receive_late(ended, reply, message.header.sender, turn)
             if booked := self._tickets.booked.get(ended.wallet_id):
                 booked.hear(ended, reply, turn)
-            return  # a reply has no effect on any other ended request
+            return
         ticket = self._tickets.of(message)
         subject = ticket.subject
         check_person_about(
@@ -51,16 +54,43 @@ class People:
         self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
 
     def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
-        body, subject = reply.body, ticket.subject
-        assert isinstance(body, ApproverReply)
-        # Date the reply from when it was signed, so that a coordinator cannot extend its validity by delaying
-        # it.
-        age_ms = max(0, turn.now.wall_ms - body.said_at_ms)
-        policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
-        turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, policy_ms), subject.wallet.wallet_id)
+        subject, said = ticket.subject, self._said(reply, turn)
+        turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, said.policy_ms), ticket.wallet_id)
+        self._note_payees(subject, said, turn)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
                 self._verdicts.again(other, turn, "person-said")
+
+    def _said(self, reply: Message, turn: Turn) -> Said:
+        """Date a reply from when it was signed, so that a coordinator cannot extend its validity by delaying it."""
+        body = reply.body
+        assert isinstance(body, ApproverReply)
+        age_ms = max(0, turn.now.wall_ms - body.said_at_ms)
+        policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
+        return Said(reply.header.sender, body.yes, body.said_at_ms, policy_ms)
+
+    def _note_payees(self, subject: Subject, said: Said, turn: Turn) -> None:
+        if self._tickets.precedents.note_reply(subject, said, turn):
+            self._verdicts.again_for_payees(subject, turn)
+
+    def _receive_late(self, ended: TicketTrace, reply: Message, coordinator: bytes, turn: Turn) -> None:
+        """Apply a reply to an ended request to its payees, or ending the request first would evade a rejection."""
+        said, precedents = self._said(reply, turn), self._tickets.precedents
+        if ended.spend_id == NO_ID or not self._roster.counts_in(said.party, ended.wallet_id):
+            return
+        check_person_about(
+            reply, request_id=ended.request_id, wallet_id=ended.wallet_id, spend_id=ended.spend_id
+        )
+        held = precedents.refused.of_spend(said.party, ended.spend_id)
+        is_news = all(old.said_at_ms < said.at_ms for old in held) and (bool(held) or not said.yes)
+        if is_news and self._tickets.people.is_newer(reply) and (subject := precedents.read_ended(ended)):
+            self._note_payees(subject, said, turn)
+        # A receipt for a request that is signed or booked would pass for a promise that it is stopped.
+        if not said.yes and ended.state in (State.REFUSED, State.CLOSED):
+            receipt = PersonReceipt(ended.spend_id, said.party, False, said.at_ms)
+            held = precedents.refused.of_spend(said.party, ended.spend_id)
+            if any(old.payments and old.said_at_ms == said.at_ms for old in held):
+                turn.send_about(ended, Kind.PERSON_RECEIPT, coordinator, receipt)
 
     def _acknowledge(self, ticket: Ticket, person: bytes, coordinator: bytes, turn: Turn) -> None:
         stated = self._tickets.people.stated(ticket.subject.spend_id, person)

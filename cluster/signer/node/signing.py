@@ -91,7 +91,7 @@ class SigningHandler:
             case NonceRequest():
                 self.verdicts.nonces(message, turn)
             case Order():
-                self.orders.order(message, message.body, turn)
+                self._order(message, message.body, turn)
             case Final() if message.header.request_id not in self.tickets.whole:
                 self._early_finals[message.header.sender] = (
                     message  # signed without this node; the request itself follows
@@ -110,6 +110,13 @@ class SigningHandler:
                 pass
             case _:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
+
+    def _order(self, message: Message, order: Order, turn: Turn) -> None:
+        ticket = self.tickets.whole.get(message.header.request_id)
+        was_signed = ticket is not None and bool(ticket.signed)
+        self.orders.order(message, order, turn)
+        if ticket is not None and ticket.signed and not was_signed:
+            self.verdicts.warn_of_repeats(ticket.subject, turn)
 
     def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
         """Keep the other nodes' verdicts on a request, and apply them if the policy waits for any of these nodes."""

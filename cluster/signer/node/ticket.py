@@ -134,14 +134,14 @@ class Ticket:
         until_ms = wall_ms + VERDICT_LIFE_MS
         return until_ms if self.state is State.MAY_BE_SIGNED else min(until_ms, self.expires_at_ms)
 
-    def verdict(self, turn: Turn) -> Verdict:
-        """Return the current judgement as a Verdict message."""
+    def verdict(self, turn: Turn, warnings: tuple[str, ...] = ()) -> Verdict:
+        """Return the current judgement as a Verdict message. `warnings` are codes about earlier requests."""
         judgement = self.judgement
         if self.state is State.CLOSED:
             judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
         demands = judgement.conditions
-        report = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
-        report += judgement.reports[: MAX_CODES // 2]
+        report: tuple[str, ...] = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
+        report += (*judgement.reports[: MAX_CODES // 2], *warnings)
         return Verdict(
             decision=judgement.decision,
             codes=(*judgement.codes[: MAX_CODES - len(report)], *report),

@@ -50,6 +50,7 @@ from cluster.protocol.records.past import (
     transfer_mark,
     transfer_of,
 )
+from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
@@ -61,6 +62,7 @@ from cluster.signer.judge.judgement import Judge, Judgement, OwnerReply, PeerRep
 from cluster.signer.node.commitments import Commitments
 from cluster.signer.node.peer_refusals import PeerRefusals
 from cluster.signer.node.people_replies import PeopleReplies
+from cluster.signer.node.precedents import Precedents
 from cluster.signer.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.waits import Waits
 from policy.judging.rescuing import is_rescue
@@ -108,6 +110,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
         self.refusals = PeerRefusals()
+        self.precedents = Precedents(judge, wallets, chain)
         self.commitments = Commitments()
         self.booked: dict[bytes, BookedPayments] = {}  # by channel wallet
         self.answers: dict[bytes, StoredOwnerReply] = {}
@@ -200,7 +203,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.refusals.roles(spend_id, ticket.request_id),
             self.refusals.roles(spend_id),
         )
-        return Replies(reply.word if reply is not None and is_valid else None, people, wait, peers)
+        owner = reply.word if reply is not None and is_valid else None
+        return Replies(owner, people, wait, peers, self.precedents.refused.concerning(ticket.subject))
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
@@ -266,6 +270,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 return spend_id in self._waits.spend_ids
             case PeerRefusedRecord():
                 return self.refusals.is_first(entry) or self.keeps(entry.request_id)
+            case RefusalRecord() | ApprovalRecord():
+                return isinstance(entry, RefusalRecord) and self.precedents.refused.needs(entry)
             case SessionRecord() if self.commitments.needs(entry):
                 return True
             case (
@@ -298,6 +304,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signing requests and the replies to them from a new or replayed log record."""
+        self.precedents.apply(entry)
         match entry:
             case RequestRecord():
                 self._add(entry, wallet_id)

@@ -36,6 +36,7 @@ from cluster.protocol.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.precedents import Precedent
 from cluster.protocol.requests.subject import Subject, parse_request, request_number
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -49,6 +50,7 @@ from cluster.signer.node.ticket import State, Ticket, TicketTrace
 from cluster.signer.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
 from cluster.signer.peers.heads import HeadHandler
+from policy.judging.tags import awaits_chain
 
 RENEW_BEFORE_MS = 2 * 60_000
 """An approval is renewed when less than this remains of its lifetime."""
@@ -236,9 +238,16 @@ class Verdicts:
         if judgement.freezes and not self._judge.holds.own(wallet_id):
             turn.store(FrozenRecord(now_ms, "a rule of the policy froze it"), wallet_id)
 
+    def verdict(self, ticket: Ticket, turn: Turn) -> Verdict:
+        """Return the current verdict. While people may still approve, it warns them of earlier requests."""
+        judgement = ticket.judgement
+        if not ticket.live or judgement.decision is Decision.REFUSE or awaits_chain(judgement.codes):
+            return ticket.verdict(turn)
+        return ticket.verdict(turn, self._tickets.precedents.codes(ticket.subject, turn.now.wall_ms))
+
     def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the current verdict and, if it is an approval, the nonces."""
-        send_for_ticket(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
+        send_for_ticket(Kind.VERDICT, self.verdict(ticket, turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves and not ticket.subject.is_channel_payment:
             self._send_nonces(ticket, coordinator, turn)
@@ -309,6 +318,7 @@ class Verdicts:
         record_type = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
         record = record_type(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
         turn.store(record, subject.wallet.wallet_id)
+        self._tickets.precedents.note_owner(subject, self._me, turn, yes=yes)
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:
             self.drop_nonces(ticket)
@@ -322,6 +332,8 @@ class Verdicts:
         ) in self._tickets.live():
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
                 self.again(other, turn, "owner-refused")
+        if not yes:
+            self.again_for_payees(subject, turn)
         return ticket.judgement
 
     def _ticket_for(self, answer: Answer) -> Ticket:
@@ -383,6 +395,21 @@ class Verdicts:
             self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner and not asked:
             turn.ask(self.question(ticket))
+
+    def again_for_payees(self, refused: Subject, turn: Turn) -> None:
+        """Judge the other transactions again that pay a payee who was just refused, or is no longer."""
+        for ticket in self._tickets.live():
+            is_other = ticket.subject.spend_id != refused.spend_id
+            if is_other and self._tickets.precedents.may_concern(refused, ticket.subject):
+                self.again(ticket, turn, "person-said")
+
+    def warn_of_repeats(self, signed: Subject, turn: Turn) -> None:
+        """Send the verdicts again on the waiting requests that repeat a payment which was just signed."""
+        earlier = Precedent.open(signed, turn.now.wall_ms)
+        for ticket in self._tickets.live():
+            is_waiting = ticket.judgement.decision in (Decision.ASK, Decision.WAIT)
+            if is_waiting and earlier.repeated_by(ticket.subject.spend):
+                self.again(ticket, turn)
 
     def judge_all(self, turn: Turn, *, quietly: bool = False, only: Container[bytes] | None = None) -> None:
         """Judge every open request again, after a change such as a new policy or a freeze.

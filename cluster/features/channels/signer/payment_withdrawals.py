@@ -20,7 +20,7 @@ from cluster.signer.node.signing import SigningHandler
 from cluster.signer.node.ticket import TicketTrace
 from policy.judging.channel_tags import FROZEN
 from policy.judging.tags import OWNER_NO, PERSON_NO
-from policy.profile.actions import Action
+from policy.judging.when_people import heeds
 
 
 class Withdrawals:
@@ -76,6 +76,8 @@ class Withdrawals:
         policy_ms = self._judge.budget_time(turn.now)
         record = AnswerRecord(turn.now.wall_ms, trace.request_id, trace.spend_id, False, policy_ms, False)
         self._store(record, trace, turn)
+        if (subject := self._tickets.precedents.read_ended(trace)) is not None:
+            self._tickets.precedents.note_owner(subject, self._membership.me, turn, yes=False)
         return True
 
     def hear(self, trace: TicketTrace, reply: Message, turn: Turn) -> None:
@@ -109,18 +111,9 @@ class Withdrawals:
         if person is None or profile is None or not roster.counts_in(identity, wallet_id):
             return False
         tiers = (*profile.tiers, *(profile.base.tiers if profile.base else ()))
-        return any(_heeds(tier.then, set(person.roles)) for tier in tiers)
+        return any(heeds(tier.then, person.roles) for tier in tiers)
 
     def _store(self, record: AnswerRecord | ApproverReplyRecord, trace: TicketTrace, turn: Turn) -> None:
         turn.store(record, trace.wallet_id)
         for coordinator in turn.coordinators:
             self._verdicts.send_ended(trace, coordinator, turn)
-
-
-def _heeds(action: Action, roles: set[str]) -> bool:
-    if action.wait is not None and roles.intersection(action.wait.cancel):
-        return True
-    if action.ask is None:
-        return False
-    asked = {role for role, _ in action.ask.people.groups}
-    return bool(roles & asked if asked else action.ask.distinct)

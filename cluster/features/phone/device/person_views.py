@@ -9,6 +9,7 @@ from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
+from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.request_details import (
     approvals_at_approver,
     named_payments,
@@ -100,6 +101,7 @@ class ApproverViews:
         """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(spend, approved_before(self.records, self.person.wallets, spend))
+        earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
         return {
             "kind": "request",
             "id": subject.request_id.hex(),
@@ -107,8 +109,8 @@ class ApproverViews:
             "state": view.state if view.state in _ENDED else "open",
             "match_words": request_words(subject.request_id),
             "expires_at_ms": view.expires_at_ms,
-            "lines": list(describe(spend, unusual.replaces)),
-            "warnings": list(unusual.lines()),
+            "lines": [*describe(spend, unusual.replaces), *earlier],
+            "warnings": [*unusual.lines(), *earlier],
             "why": [],
             "reasons": [],
             "decision": "ask",

@@ -6,11 +6,12 @@ import pytest
 from worlds import channel_members
 from worlds.channel_gate import GateWorld
 from worlds.channel_members import HOST, OTHER
-from worlds.paying_members import DAY_MS, Payers, policy
+from worlds.paying_members import DAY_MS, Payers, node_key, policy
 from worlds.policed import PolicedWorld
 
 from cluster.features.channels.protocol.orders import AskLapsed
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
+from cluster.protocol.requests.report_codes import people_in, repeat_in
 from cluster.signer.node.orders import SIGNER_DOUBTED
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Suspend, Thaw
 from lightning.log.steps import End, Pay
@@ -116,6 +117,24 @@ def test_an_approver_whom_the_policy_asks_stops_it_by_a_rejection_or_by_being_su
     for _ in range(2):
         assert [company.tags(order, [0]) for order in (void, later)] == [{"request-suspended"}, {None}]
         archive(company)
+
+
+@pytest.mark.parametrize("is_booked", [False, True])
+def test_a_rejection_covers_the_next_invoice_of_the_same_node(company, is_booked):
+    key = node_key()
+    rejected, later = (company.order(invoice=company.invoice(msat, key)) for msat in (100_000, 101_000))
+    if is_booked:
+        says(company, "ann", rejected, yes=True)
+        assert company.tags(rejected, [0]) == {None}
+    says(company, "bob", rejected, yes=False)
+    archive(company)
+    says(company, "ann", later, yes=True)
+    assert people_in(company.approval(later, 0)[Kind.VERDICT].body.codes) == ["bob"]
+    assert company.tags(later, [0]) != {None}
+    says(company, "bob", later, yes=True)
+    assert company.tags(later, [0]) == {None}
+    repeat = company.order(invoice=company.invoice(101_000, key))
+    assert repeat_in(company.approval(repeat, 0)[Kind.VERDICT].body.codes) == later.payment.id.hex()[:8]
 
 
 def test_a_verdict_on_a_new_channel_is_not_repeated_in_a_freeze_or_for_a_suspended_client():

@@ -1,0 +1,171 @@
+"""The warnings on every approval screen about a payee that somebody refused, and about a payment that repeats.
+
+A device reads its own records first, and adds what the nodes' signed verdicts report. No decision depends on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.precedents import (
+    BINDS_MS,
+    REPEAT_MS,
+    WARNS_MS,
+    PayeeRefused,
+    Precedent,
+    coins_in,
+    most_telling,
+    paid_outputs,
+    payments_in,
+)
+from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, people_in, refusals_in, repeat_in
+from cluster.protocol.roster.roster import Roster
+from policy.profile.wording import place, sats
+from taproot import Spend, SpendOutput
+
+if TYPE_CHECKING:
+    from cluster.admin.answered import Answered, Asked
+    from cluster.devices.person import Person
+    from cluster.devices.person_requests import RequestView
+    from cluster.signer.node.node import Node
+    from cluster.signer.node.ticket import Ticket
+
+__all__ = ["precedents_at_approver", "precedents_at_node"]
+
+_MAX_REPEATS = 3
+
+_MAX_SEARCHED = 16
+"""Up to so many scripts, searching a stored request for them is cheaper than parsing it."""
+
+_ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
+
+_HOW = {
+    "approved": "you approved {what} at {when}, in request {id}",
+    "signed": "this device signed {what} at {when}, in request {id}",
+    "open": "request {id} also waits to pay {what}",
+}
+"""How a device knows of an earlier payment, the most telling first."""
+
+_TWICE = "approve only if it is to be paid twice"
+
+
+def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
+    """Return the warnings about earlier requests for a node's owner."""
+    tickets, subject = node.signing.tickets, ticket.subject
+    known = tickets.precedents
+    earlier = [
+        one
+        for one in known.repeated(subject, wall_ms)
+        if one.how == "signed" or not any(r.payments for r in known.refused.of_spend(node.me, one.spend_id))
+    ]
+    waiting = (other for other in tickets.live() if other.judgement.decision is not Decision.REFUSE)
+    earlier += (Precedent.open(other.subject, other.made_at_ms) for other in waiting)
+    codes = {name: verdict.codes for name, verdict in ticket.votes.verdicts(wall_ms).items()}
+    codes[node.roster.name_of(node.me)] = ticket.judgement.reports
+    screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms)
+    return [*screen.refusals(known.refused.to_show(subject, wall_ms)), *screen.repeats(earlier)]
+
+
+def precedents_at_approver(person: Person, view: RequestView, answered: Answered, wall_ms: int) -> list[str]:
+    """Return the warnings about earlier requests for an approver. `answered` indexes the approver's own records."""
+    spend, earlier, refused = view.subject.spend, list[Precedent](), list[PayeeRefused | None]()
+    for asked, old in _related(person, view, answered, wall_ms - WARNS_MS):
+        at_ms = answered.replied_at_ms.get(asked.spend_id, asked.at_ms)
+        if answered.refused_by(asked):
+            refused.append(PayeeRefused.among(spend, payments_in(old), answered.me, at_ms))
+        elif answered.is_approved(asked) and at_ms > wall_ms - REPEAT_MS:
+            about = asked.id, asked.spend_id, at_ms
+            earlier.append(Precedent("approved", *about, coins_in(old), payments_in(old)))
+    waiting = (
+        one for one in person.views.values() if one.state not in _ENDED and one.expires_at_ms > wall_ms
+    )
+    earlier += (Precedent.open(other.subject, wall_ms) for other in waiting)
+    name_of = person.roster.name_of
+    codes = {name_of(key): seen.verdict.codes for key, seen in view.nodes.items() if seen.verdict is not None}
+    screen = _Screen(spend, person.roster, answered.me, codes, wall_ms)
+    return [*screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
+
+
+def _related(
+    person: Person, view: RequestView, answered: Answered, since_ms: int
+) -> Iterator[tuple[Asked, Spend]]:
+    """Yield the other transactions that an approver has answered and that may pay the same payees, newest first."""
+    spend = view.subject.spend
+    scripts = [output.script_pubkey for output in paid_outputs(spend)]
+    parses_all = bool(spend.invoices) or len(scripts) > _MAX_SEARCHED  # an invoice holds its payee encoded
+    for asked in answered.newest():
+        is_other = asked.at_ms > since_ms and asked.spend_id != view.subject.spend_id
+        if is_other and (parses_all or asked.mentions(scripts)) and (old := asked.spend(person.wallets)):
+            yield asked, old
+
+
+@dataclass(frozen=True, slots=True)
+class _Screen:
+    """Words the warnings about `spend` for the party `me`. `codes` has each node's verdict codes, by its name."""
+
+    spend: Spend
+    roster: Roster
+    me: bytes
+    codes: Mapping[str, Iterable[str]]
+    wall_ms: int
+
+    def refusals(self, own: Iterable[PayeeRefused]) -> Iterator[str]:
+        tellers: dict[PayeeRefused, list[str]] = {}
+        for name, codes in self.codes.items():
+            for refusal in refusals_in(codes)[:MAX_REFUSALS_TOLD]:
+                tellers.setdefault(refusal, []).append(name)
+        known = list(own)
+        lines = [self._refusal(refusal, []) for refusal in most_telling(known, MAX_REFUSALS_TOLD)]
+        lines += [self._refusal(refusal, names) for refusal, names in tellers.items() if refusal not in known]
+        return filter(None, lines)
+
+    def _refusal(self, refusal: PayeeRefused, tellers: list[str]) -> str:
+        """Return the line about a refusal, or "" if a node's report names no payee of the spend or nobody known."""
+        roster, outputs = self.roster, paid_outputs(self.spend)
+        output = next((output for output in outputs if output.index == refusal.output), None)
+        parties = (*roster.people, *roster.nodes, *roster.former)
+        party = next((entry for entry in parties if entry.identity.startswith(refusal.party)), None)
+        if output is None or party is None:
+            return ""
+        who = f"the owner of {party.name}" if roster.node(party.identity) else party.name
+        who = "you" if party.identity == self.me else who
+        more = f", and payments to {refusal.more} more of these payees," if refusal.more else ""
+        line = f"REFUSED BEFORE: {who} refused {sats(refusal.sats)} to {self._payee(output)}{more} at {_time(refusal.at_s)}"
+        line += f" (according to {', '.join(tellers)})" if tellers else ""
+        until_ms = refusal.at_s * 1000 + BINDS_MS
+        if until_ms > self.wall_ms and any(party.name in people_in(codes) for codes in self.codes.values()):
+            approval = "your approval" if who == "you" else f"the approval of {who}"
+            line += f"; so until {_time(until_ms // 1000)} this needs {approval}"
+        return line
+
+    def _payee(self, output: SpendOutput) -> str:
+        return "this payee" if len(self.spend.outputs_to_others) == 1 else place(output)
+
+    def repeats(self, earlier: Iterable[Precedent]) -> Iterator[str]:
+        repeated: dict[bytes, Precedent] = {}
+        for one in sorted(earlier, key=lambda one: (list(_HOW).index(one.how), -one.at_ms)):
+            if one.spend_id not in repeated and one.repeated_by(self.spend):
+                repeated[one.spend_id] = one
+        shown = list(repeated.values())[:_MAX_REPEATS]
+        for one in shown:
+            first, *others = one.repeated_by(self.spend)
+            what = f"{sats(first.amount_sats)} to {self._payee(first)}"
+            what += f" and {len(others)} more of these payments" if others else ""
+            text = _HOW[one.how].format(what=what, when=_time(one.at_ms // 1000), id=one.request_id.hex()[:8])
+            yield f"REPEAT: {text}; {_TWICE}"
+        tellers: dict[str, list[str]] = {}
+        for name, codes in self.codes.items():
+            short_id = repeat_in(codes)
+            if short_id and not any(one.request_id.hex().startswith(short_id) for one in shown):
+                tellers.setdefault(short_id, []).append(name)
+        for short_id, names in tellers.items():
+            what = "the same amount to the same payee in the last 30 days"
+            yield f"REPEAT: {', '.join(names)} signed {what}, in request {short_id}; {_TWICE}"
+
+
+def _time(at_s: int) -> str:
+    return f"{datetime.fromtimestamp(at_s):%Y-%m-%d %H:%M}"  # local time, as on the rest of the screen

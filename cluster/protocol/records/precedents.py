@@ -1,0 +1,34 @@
+"""A node's records of whom a refused or approved request paid. They outlast the request."""
+
+from __future__ import annotations
+
+from cluster.protocol.messages.kinds import Bytes32, Count, Millis
+from cluster.protocol.records.journal import Coin, Sats
+from cluster.protocol.records.log import Body
+
+
+class RefusalRecord(Body, frozen=True):
+    """An approver, or the owner of the node `party`, refused the PSBT that makes these `payments`.
+
+    It replaces the party's earlier `changes` records about that PSBT, and takes the refusal back if it has no
+    payments. If `psbt_id` is zeros, it stands for refusals that there was no room for, and so for every payee.
+    `policy_ms` is `said_at_ms` on the budgets' clock.
+    """
+
+    request_id: Bytes32
+    spend_id: Bytes32
+    psbt_id: Bytes32
+    party: Bytes32
+    said_at_ms: Millis
+    policy_ms: Millis
+    changes: Count
+    payments: tuple[tuple[bytes, Sats], ...]
+
+
+class ApprovalRecord(Body, frozen=True):
+    """The owner approved a request that makes these `payments`, which other nodes may sign without this one."""
+
+    request_id: Bytes32
+    spend_id: Bytes32
+    outpoints: tuple[Coin, ...]
+    payments: tuple[tuple[bytes, Sats], ...]

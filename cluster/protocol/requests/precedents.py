@@ -1,0 +1,107 @@
+"""Compares a request with earlier ones: payments that it may repeat, and refusals of its payees."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Literal
+
+from msgspec import Struct
+
+from policy.profile.values import carries_only_data
+from taproot import Spend, SpendOutput
+
+if TYPE_CHECKING:
+    from cluster.protocol.requests.subject import Subject
+
+_DAY_MS = 86_400_000
+
+REPEAT_MS = 30 * _DAY_MS
+"""For how long the same amount to the same payee is pointed out as a repeat."""
+
+BINDS_MS = 7 * _DAY_MS
+"""For how long a payment to a refused payee needs the approval of the approver who refused."""
+
+WARNS_MS = 90 * _DAY_MS
+"""For how long a refusal is shown with every payment to the same payee."""
+
+Payments = tuple[tuple[bytes, int], ...]
+"""Pairs of a payee and an amount in sats. The payee of an invoice is its node, whether by swap or by channel."""
+
+
+def paid_outputs(spend: Spend) -> list[SpendOutput]:
+    """Return the outputs that pay somebody."""
+    return [output for output in spend.outputs_to_others if not carries_only_data(output)]
+
+
+def payments_in(spend: Spend) -> Payments:
+    """Return whom a spend pays, and how much."""
+    return tuple((output.payee, output.amount_sats) for output in paid_outputs(spend))
+
+
+def coins_in(spend: Spend) -> tuple[tuple[bytes, int], ...]:
+    """Return what a spend uses up: its coins or, if it pays through channels, its payment hash."""
+    if spend.channel_payment is not None:
+        return ((spend.channel_payment.invoice.payment_hash, 0),)
+    return tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs)
+
+
+class Precedent(Struct, frozen=True):
+    """Another request, which at `at_ms` was made, approved by this device's owner, or signed by this device."""
+
+    how: Literal["open", "approved", "signed"]
+    request_id: bytes
+    spend_id: bytes
+    at_ms: int
+    coins: tuple[tuple[bytes, int], ...]
+    payments: Payments
+
+    @classmethod
+    def open(cls, subject: Subject, at_ms: int) -> Precedent:
+        """Describe a request that still waits."""
+        spend = subject.spend
+        return cls("open", subject.request_id, subject.spend_id, at_ms, coins_in(spend), payments_in(spend))
+
+    def repeated_by(self, spend: Spend) -> list[SpendOutput]:
+        """Return the outputs of `spend` with the same payee and amount, or none if only one of the two can be paid."""
+        payments = set(self.payments)
+        same = [output for output in paid_outputs(spend) if (output.payee, output.amount_sats) in payments]
+        return same if same and set(self.coins).isdisjoint(coins_in(spend)) else []
+
+
+class EarlierRefusal(Struct, frozen=True):
+    """A party's refusal that covers these `payees` of a request. `policy_ms` is its time on the policy clock."""
+
+    identity: bytes
+    said_at_ms: int
+    policy_ms: int
+    payees: frozenset[bytes]
+
+
+class PayeeRefused(Struct, frozen=True):
+    """An earlier refusal of `sats` to the payee of a request's `output`, and of `more` of its other payees.
+
+    `party` is the start of the identity key of an approver, or of a node whose owner refused.
+    """
+
+    output: int
+    more: int
+    at_s: int
+    sats: int
+    party: bytes
+
+    @classmethod
+    def among(cls, spend: Spend, refused: Payments, party: bytes, at_ms: int) -> PayeeRefused | None:
+        """Describe the refusal of the payments `refused`, or return None if `spend` pays none of their payees."""
+        amounts = dict(refused)
+        same = [output for output in paid_outputs(spend) if output.payee in amounts]
+        if not same:
+            return None
+        more = len({output.payee for output in same}) - 1
+        return cls(same[0].index, more, at_ms // 1000, amounts[same[0].payee], party[:8])
+
+
+def most_telling(refusals: Iterable[PayeeRefused], count: int) -> list[PayeeRefused]:
+    """Return the newest refusals. Each party's newest comes first, so that nobody's many can hide another's one."""
+    newest = sorted(refusals, key=lambda refusal: -refusal.at_s)
+    firsts = {refusal.party: refusal for refusal in reversed(newest)}
+    return sorted(newest, key=lambda refusal: refusal is not firsts[refusal.party])[:count]

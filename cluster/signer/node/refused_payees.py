@@ -1,0 +1,120 @@
+"""The payees that each approver and the owner have refused, so that a new draft does not escape the refusal.
+
+Each party has a room of its own. A refusal that still binds is never dropped for a newer one, or a client could
+push it out by provoking others. If the room is full of those, a further refusal covers every payee instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.precedents import RefusalRecord
+from cluster.protocol.requests.precedents import BINDS_MS, WARNS_MS, EarlierRefusal, PayeeRefused, payments_in
+from cluster.protocol.requests.subject import Subject
+
+MAX_REFUSALS = 128
+"""The most refused requests that are kept for one party."""
+
+MAX_CHANGES = 4
+"""How often a party can renew or take back its refusal of one PSBT. After that the refusal stays."""
+
+_OVERFLOW_EVERY_MS = 3_600_000
+"""How often the refusal of every payee is renewed at most, which bounds what a stolen device can make a node store."""
+
+
+class Said(Struct, frozen=True):
+    """A party's approval or rejection, with the time at which it was given, also on the policy clock."""
+
+    party: bytes
+    yes: bool
+    at_ms: int
+    policy_ms: int
+
+
+class RefusedPayees:
+    """The latest record about each PSBT that a party refused, in any wallet. Only records change it."""
+
+    def __init__(self) -> None:
+        self._rooms: dict[bytes, dict[bytes, RefusalRecord]] = {}
+        self._overflows: dict[bytes, RefusalRecord] = {}
+
+    def apply(self, record: RefusalRecord) -> None:
+        """Apply a new or replayed record."""
+        if record.psbt_id == NO_ID:
+            self._overflows[record.party] = record
+            return
+        room = self._rooms.setdefault(record.party, {})
+        if record.psbt_id not in room and len(room) >= MAX_REFUSALS:
+            del room[_oldest(room).psbt_id]
+        room[record.psbt_id] = record
+
+    def needs(self, record: RefusalRecord) -> bool:
+        """Return True if start-up must replay this record."""
+        held = self._rooms.get(record.party, {}).get(record.psbt_id)
+        return record in (held, self._overflows.get(record.party))
+
+    def record_for(self, subject: Subject, said: Said, wall_ms: int) -> RefusalRecord | None:
+        """Return the record that a reply to a request calls for, or None if it changes nothing."""
+        room, payments = self._rooms.get(said.party, {}), payments_in(subject.spend)
+        psbt_id, old = subject.psbt_id, room.get(subject.psbt_id)
+        if not payments or not _replaces(said, old):
+            return None
+        if old is None and len(room) >= MAX_REFUSALS and _binds(_oldest(room), said):
+            overflow = self._overflows.get(said.party)
+            if overflow is not None and said.at_ms < overflow.said_at_ms + _OVERFLOW_EVERY_MS:
+                return None
+            psbt_id, payments = NO_ID, ()
+        return RefusalRecord(
+            wall_ms,
+            subject.request_id,
+            subject.spend_id,
+            psbt_id,
+            said.party,
+            said.at_ms,
+            said.policy_ms,
+            0 if old is None else old.changes + 1,
+            () if said.yes else payments,
+        )
+
+    def of_spend(self, party: bytes, spend_id: bytes) -> list[RefusalRecord]:
+        """Return a party's records about the PSBTs of one transaction."""
+        return [record for record in self._rooms.get(party, {}).values() if record.spend_id == spend_id]
+
+    def concerning(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
+        """Return the refusals, however old, of any payee of a request."""
+        if not self._rooms:
+            return ()
+        payees = frozenset(payee for payee, _ in payments_in(subject.spend))
+        hits = [(record, payees.intersection(dict(record.payments))) for record in self._records()]
+        hits += [(record, payees) for record in self._overflows.values()]
+        return tuple(EarlierRefusal(r.party, r.said_at_ms, r.policy_ms, hit) for r, hit in hits if hit)
+
+    def to_show(self, subject: Subject, wall_ms: int) -> Iterator[PayeeRefused]:
+        """Yield the recent refusals of other requests that paid a payee of this one."""
+        for record in self._records():
+            if record.request_id != subject.request_id and record.said_at_ms > wall_ms - WARNS_MS:
+                refusal = PayeeRefused.among(subject.spend, record.payments, record.party, record.said_at_ms)
+                yield from () if refusal is None else (refusal,)
+
+    def _records(self) -> Iterator[RefusalRecord]:
+        return (record for room in self._rooms.values() for record in room.values())
+
+
+def _oldest(room: dict[bytes, RefusalRecord]) -> RefusalRecord:
+    return min(room.values(), key=lambda record: (record.said_at_ms, record.psbt_id))
+
+
+def _binds(record: RefusalRecord, said: Said) -> bool:
+    return said.policy_ms < record.policy_ms + BINDS_MS or said.at_ms < record.said_at_ms + BINDS_MS
+
+
+def _replaces(said: Said, old: RefusalRecord | None) -> bool:
+    """Return True if a reply is news. A replayed one never is, and on equal times a rejection wins."""
+    if old is None:
+        return not said.yes
+    if not old.payments:
+        return not said.yes and said.at_ms >= old.said_at_ms
+    return said.at_ms > old.said_at_ms and old.changes < MAX_CHANGES

@@ -1,0 +1,88 @@
+"""A refusal and a repeated bill, as the ready company sees them in terminals and in Chromium. One story, in order."""
+
+from contextlib import closing
+
+import pytest
+from e2e.joined import FRIEND
+from handset.browser import Browser, missing
+from ui.test_dashboard import confirms, look
+from worlds.btcd import program
+from worlds.desks import a_company
+from worlds.waiting import eventually
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.patient,
+    pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
+]
+
+
+@pytest.fixture(scope="module")
+def company(tmp_path_factory):
+    with a_company(tmp_path_factory.mktemp("company")) as made:
+        made.btcd.give(made("home", "receive")["address"], 2_000_000, 3)
+        made.btcd.mine(1)
+        yield made
+
+
+def pay(company, *more):
+    words = ("pay", FRIEND, "250000sat", "--fee", "2sat/vB", "--wait", "0s", *more)
+    return company("home", *words, unlocks=True, exits=5)["payment"]["request_id"]
+
+
+def screens(company, request_id):
+    """Return the terminal of a node's owner and of each treasurer."""
+    commands = {"office": ("explain", request_id), "anna": ("requests",), "ben": ("requests",)}
+    return {
+        name: company.devices.run(name, *words, *unlocking(company, name)).stdout
+        for name, words in commands.items()
+    }
+
+
+def unlocking(company, name):
+    file = company.devices.root / f"{name}.pass"
+    file.touch(0o600)
+    file.write_text(f"the passphrase of {name}")
+    return () if name == "office" else ("--passphrase-file", str(file))
+
+
+def test_the_same_command_after_a_refusal_warns_everybody_and_needs_her(company):
+    company("anna", "refuse", pay(company), unlocks=True)
+    eventually(lambda: company("home", "payments")["payments"][0]["status"] == "failed")
+    again = pay(company)
+    shown = screens(company, again)
+    assert "REFUSED BEFORE: you refused" in shown["anna"]
+    assert all("REFUSED BEFORE: anna refused" in shown[name] for name in ("office", "ben"))
+    assert "this needs the approval of anna" in shown["ben"]
+    for name in ("ben", "anna"):
+        company(name, "approve", again, "--yes", unlocks=True)
+    eventually(lambda: company.btcd("getrawmempool"))
+    company.btcd.mine(1)
+
+
+def test_the_same_bill_under_another_key_warns_everybody(company):
+    second = pay(company, "--key", "second")
+    shown = screens(company, second)
+    assert all("REPEAT: you approved" in shown[name] for name in ("anna", "ben"))
+
+    def at_node():  # if it was not among the signers, it learns of the repeat from their verdicts
+        [request] = company.desk("office").ask("open")["open"]
+        return [line.partition(":")[0] for line in request["warnings"]]
+
+    eventually(lambda: at_node() == ["REFUSED BEFORE", "REPEAT"])
+
+
+@pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}")
+def test_the_page_shows_both(company):
+    link = company.desk("ben").link()
+    with (
+        closing(Browser(is_light=True)) as browser,
+        closing(browser.phone(link, width=1280, height=800)) as page,
+    ):
+        page.at("locked")
+        confirms(page, "ben")
+        page.press("Review")
+        page.at("approval")
+        page.reads("REFUSED BEFORE: anna refused")
+        page.reads("REPEAT: you approved")
+        look(page, "refused-and-repeated")
