@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
@@ -50,6 +50,8 @@ class PayeeList:
     payees: tuple[Payee, ...] = ()
     invoice: str = ""
     warnings: tuple[str, ...] = ()
+    places: Mapping[bytes, str] = field(default_factory=dict, compare=False)
+    """Where each payee's script was first given, such as a file's name and line."""
 
 
 def read_payees(
@@ -80,7 +82,8 @@ def read_payees(
     listed, warnings = read_batch(batch, network) if batch else ([], [])
     entries = [*_typed_entries(arguments, network, labels), *listed]
     payees = _checked(entries, network, labels, everything=everything)
-    return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
+    places = {entry.script: entry.where for entry in reversed(entries)}
+    return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
 
 
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:

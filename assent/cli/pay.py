@@ -17,6 +17,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo
 from assent._client.payments.unstored import invoice_bill, reading_bill
+from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
@@ -25,7 +26,7 @@ from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_optio
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
-from cluster.errors import AlreadyPaid, ClusterError, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError, one_line
 from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import OutPoint
 
@@ -216,13 +217,25 @@ def _pay_asked(
     for warning in asked.warnings:
         call.output.talk(warning, Level.WARNING)
     if not asked.invoice:
-        _pay_on_chain(call, command, order, dry_run=dry_run)
+        with _naming_forbidden(asked):
+            _pay_on_chain(call, command, order, dry_run=dry_run)
     elif order.leaf or order.again or order.offline:
         raise UsageError(
             "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
         )
     else:
         pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)
+
+
+@contextmanager
+def _naming_forbidden(asked: PayeeList) -> Iterator[None]:
+    """Say in which row or argument the first payee stands whom the policies forbid."""
+    try:
+        yield
+    except Refused as error:
+        if (scripts := forbidden_scripts(error)) and (where := asked.places.get(scripts[0])):
+            error.args = (one_line(f"{where}: {error}; nobody was paid, so pay the others without it"),)
+        raise
 
 
 def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:

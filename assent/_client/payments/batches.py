@@ -8,7 +8,7 @@ under the conflict rule, so each remaining member is paid once whichever of them
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -20,7 +20,14 @@ from assent._client.payments.authority import Authority
 from cluster.protocol.records.log import Body
 from taproot.framing import MAX_OUTPUTS
 
-__all__ = ["BatchLimit", "batch_without", "form_batches", "is_batch_due", "split_if_too_large"]
+__all__ = [
+    "BatchLimit",
+    "batch_without",
+    "batch_without_payees",
+    "form_batches",
+    "is_batch_due",
+    "split_if_too_large",
+]
 
 _MOST_AT_ONCE = 2_000
 """How many payments of one group a call takes, so that it holds the client's lock only briefly."""
@@ -78,17 +85,40 @@ def split_if_too_large(
     A batch is split only if it was never signed and its number of outputs is the only objection. After any other,
     smaller parts could slip under the amount at which somebody refused it.
     """
-    batch = ledger.index.load(batch_id)
-    if batch is None or batch.queued is None or len(batch.members) < 2 or batch.stop is not None:
+    batch = _replaceable(ledger, authority, batch_id)
+    if batch is None:
         return []
     refusals = [verdict for verdict in batch.attempts[-1].verdicts if verdict.decision == "refuse"]
     is_too_large = bool(refusals) and all(verdict.codes == ("policy-outputs",) for verdict in refusals)
-    if not is_too_large or any(attempt.raw for attempt in batch.attempts):
+    if not is_too_large:
         return []
-    authority.check(batch, batch.queued.record)
     limit.outputs = min(limit.outputs, -(-len(batch.record.outputs) // 2))
     parts = _parts(_instructed(ledger, authority, batch.members), limit.outputs)
     return [record for part in parts for record in _batch_of(authority, part, ledger.now_ms(), batch.id)]
+
+
+def batch_without_payees(
+    ledger: Ledger, authority: Authority, batch_id: bytes, scripts: Set[bytes]
+) -> Sequence[Body]:
+    """Return the records of a batch that replaces a refused one, less the members that pay one of `scripts`.
+
+    Those stay in the refused batch, and fail with it. Hold the client's lock.
+    """
+    batch = _replaceable(ledger, authority, batch_id)
+    members = [] if batch is None else _instructed(ledger, authority, batch.members)
+    others = [member for member in members if scripts.isdisjoint(o.script for o in member.record.outputs)]
+    return _batch_of(authority, others, ledger.now_ms(), batch_id) if others else ()
+
+
+def _replaceable(ledger: Ledger, authority: Authority, batch_id: bytes) -> Payment | None:
+    """Return a batch of several payments that is neither stopped nor signed, or None."""
+    batch = ledger.index.load(batch_id)
+    if batch is None or batch.queued is None or len(batch.members) < 2 or batch.stop is not None:
+        return None
+    if any(attempt.raw for attempt in batch.attempts):
+        return None
+    authority.check(batch, batch.queued.record)
+    return batch
 
 
 def _instructed(ledger: Ledger, authority: Authority, payment_ids: Sequence[bytes]) -> list[Payment]:

@@ -11,7 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority, conforms
-from assent._client.payments.batches import BatchLimit, split_if_too_large
+from assent._client.payments.batches import BatchLimit, batch_without_payees, split_if_too_large
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.drafting import (
     AttemptTerms,
@@ -20,11 +20,12 @@ from assent._client.payments.drafting import (
     record_of,
     selector_for,
 )
-from assent._client.payments.events import BatchSplit, PaymentRedrafted
+from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.intending import verified_intent
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
+from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
@@ -148,12 +149,18 @@ class Driver:
     def _record_refusal(self, payment: Payment, attempt: Attempt, refusal: Refused) -> bool:
         """Stop a refused attempt. Return True if it was a batch's, and smaller batches take its place."""
         ledger, detail = self.wallet.ledger, str(refusal)[:MAX_NOTE_CHARS]
+        forbidden = set(forbidden_scripts(refusal))
         with ledger.locked(), ledger.limited_to(Extent.NONE):
-            smaller = split_if_too_large(ledger, self.authority, payment.id, self.batch_limit)
+            if forbidden:
+                smaller = batch_without_payees(ledger, self.authority, payment.id, forbidden)
+            else:
+                smaller = split_if_too_large(ledger, self.authority, payment.id, self.batch_limit)
             stop = StopRecord(ledger.now_ms(), payment.id, attempt.txid, StopReason.REFUSED, detail)
             ledger.append([*smaller, stop])
             refresh(ledger, payment.id)  # otherwise it would show as queued for a moment
-        if smaller:
+        if smaller and forbidden:
+            self.wallet.progress(BatchReplaced(str(refusal)))
+        elif smaller:
             self.wallet.progress(BatchSplit(len(payment.record.outputs), self.batch_limit.outputs))
         return bool(smaller)
 

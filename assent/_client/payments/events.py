@@ -124,6 +124,17 @@ class CoinsAwaited(Event, frozen=True):
         return "waiting for the change of another payment that is being signed"
 
 
+class BatchReplaced(Event, frozen=True):
+    """The nodes refused a batch for some of its payees, and a batch of the other payments replaces it."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return which payments failed, and that the others go on."""
+        return f"a batch goes on without the payments that failed: {self.reason}"
+
+
 class BatchSplit(Event, frozen=True):
     """The nodes refused a batch for its number of `outputs`, and batches of at most `limit` replace it."""
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from assent._client.signing.forbidden import forbidden_error, forbidden_outputs
 from assent._client.signing.remedies import REMEDIES
 from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
@@ -11,6 +14,7 @@ from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from policy.profile.wording import place
+from taproot import SpendOutput
 
 __all__ = ["RESUME", "outcome_error"]
 
@@ -69,7 +73,12 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             )
         case StatusState.REFUSED:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
-            return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
+            if outputs := forbidden_outputs(view):
+                return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
+            return Refused(
+                f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}",
+                code="refused-by-nodes",
+            )
         case StatusState.REJECTED:
             known = (REMEDIES[code].format(nodes="a node") for code in view.codes if code in REMEDIES)
             remedies = "".join(f"; {remedy}" for remedy in known)
@@ -90,7 +99,7 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             return None
 
 
-def _policy_advice(view: SigningView) -> str:
+def _policy_advice(view: SigningView, outputs: Sequence[SpendOutput]) -> str:
     """Return advice for a refusal by policy: the commands that show the reason and that allow a new payee."""
     refusals = [node.verdict for node in view.nodes.values() if node.verdict is not None and node.refuses]
     codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
@@ -99,7 +108,7 @@ def _policy_advice(view: SigningView) -> str:
     if codes == {"policy-intent"}:
         return "; the policies demand a signed intent"
     explain = f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused"
-    payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
+    payees = [place(output) for output in outputs if output.address]
     if "policy-destination" not in codes or not payees:
         return explain
     payee = payees[0] if len(payees) == 1 else "ADDRESS"

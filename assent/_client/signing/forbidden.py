@@ -1,0 +1,54 @@
+"""Reads from the nodes' verdicts which payees of a refused batch their policies refuse at any amount."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cluster.devices.client_views import SigningView
+from cluster.errors import Refused
+from cluster.protocol.requests.report_codes import outputs_in
+from policy.judging.tags import OWNER_NO, PERSON_NO, WAIT_CANCELLED
+from policy.profile.wording import place
+from taproot import SpendOutput
+
+__all__ = ["forbidden_error", "forbidden_outputs", "forbidden_scripts"]
+
+_FACT = "forbidden_scripts"
+
+_MAX_NAMED = 3
+
+_REJECTIONS = frozenset({OWNER_NO, PERSON_NO, WAIT_CANCELLED})
+
+
+def forbidden_error(refusing: str, outputs: Sequence[SpendOutput], advice: str) -> Refused:
+    """Return the error for a payment that the nodes `refusing` refused for the payees of these outputs."""
+    named = ", ".join(place(output) for output in outputs[:_MAX_NAMED])
+    more = f" and {len(outputs) - _MAX_NAMED} more" if len(outputs) > _MAX_NAMED else ""
+    text = f"refused by {refusing}: {named}{more} may not be paid at any amount{advice}"
+    error = Refused(text, code="refused-by-nodes")
+    error.facts[_FACT] = [output.script_pubkey.hex() for output in outputs]
+    return error
+
+
+def forbidden_scripts(error: Refused) -> list[bytes]:
+    """Return the scripts of the outputs that `forbidden_error` was given, or nothing for another error."""
+    scripts = error.facts.get(_FACT)
+    return [bytes.fromhex(script) for script in scripts] if isinstance(scripts, list) else []
+
+
+def forbidden_outputs(view: SigningView) -> list[SpendOutput]:
+    """Return the outputs that so many nodes name that the others are no quorum.
+
+    Return none if somebody has rejected the request, since that was about all of its payees.
+    """
+    subject = view.subject
+    codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
+    if False in view.votes.replies().values() or any(_REJECTIONS.intersection(c) for c in codes.values()):
+        return []
+    named = {key: outputs_in(each) for key, each in codes.items()}
+
+    def is_forbidden(output: SpendOutput) -> bool:
+        nodes = [key for key, indexes in named.items() if output.index in indexes]
+        return bool(nodes) and not subject.possible_without(subject.wallet.charter.participants(nodes))
+
+    return list(filter(is_forbidden, subject.spend.outputs_to_others))
