@@ -134,7 +134,8 @@ class _Screen:
         who = f"the owner of {party.name}" if roster.node(party.identity) else party.name
         who = "you" if party.identity == self.me else who
         more = f", and payments to {refusal.more} more of these payees," if refusal.more else ""
-        line = f"REFUSED BEFORE: {who} refused {sats(refusal.sats)} to {self._payee(output)}{more} at {_time(refusal.at_s)}"
+        what = f"{sats(refusal.sats)} to {self._payee(output)}{more}"
+        line = f"REFUSED BEFORE: {who} refused {what} at {_time(refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
         if until_ms > self.wall_ms and any(party.name in people_in(codes) for codes in self.codes.values()):
