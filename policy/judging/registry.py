@@ -163,7 +163,8 @@ DECISIONS = (
     ),
     Tag(
         tags.ASK_PEOPLE, "people",
-        "Require the tier's number of approvals from each role. The requester never counts.",
+        "Require the tier's number of approvals from each role. The requester never counts. "
+        "An approver who rejected a payment to the same payee in the last 7 days must approve too.",
         _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
     ),
     Tag(
