@@ -11,6 +11,7 @@ own.
 from __future__ import annotations
 
 from base64 import b64encode
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from msgspec import Struct
@@ -20,7 +21,16 @@ from cluster.admin import member_requests, replies, reports, requests, status_re
 from cluster.admin.channel_replies import HostApproved, MemberChannel
 from cluster.admin.channel_requests import ApproveExit, ApproveHost
 from cluster.admin.member_replies import MembersProposal, MembersShown
-from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
+from cluster.admin.payee_requests import GetPayeeNames, ListPayees, ProposePayee
+from cluster.admin.pending import (
+    ChangeShown,
+    DecisionResult,
+    Matter,
+    PayeeProposed,
+    PolicySet,
+    PolicyWeighed,
+    RequestShown,
+)
 from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
@@ -224,6 +234,20 @@ class Node(Process):
     def changes(self) -> list[ChangeShown]:
         """Return this node's pending policy changes, then those that other nodes announced."""
         return self._call(requests.ListChanges()).changes
+
+    def payees(self) -> list[PayeeProposed]:
+        """Return the proposals of payees that are pending at this node, or wait for its owner."""
+        return self._call(ListPayees()).payees
+
+    def payee_names(self, wallet: str = "") -> dict[str, str]:
+        """Return the name of each address that t of a wallet's nodes have added by a proposal."""
+        return self._call(GetPayeeNames(wallet)).names
+
+    def propose_payee(
+        self, addresses: Sequence[str], name: str, signer: Signer, *, wallet: str = ""
+    ) -> PayeeProposed:
+        """Propose a payee to all nodes and consent to it, or only consent if the same proposal is pending."""
+        return self._call_as_owner(ProposePayee(" ".join(addresses), name, wallet), signer)
 
     def change_texts(self, change_id: str) -> replies.ChangeTexts:
         """Return the old and the new profile of a pending policy change."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from assent._client.channels.payments.choosing import prefers_invoice
+from assent._client.payee_names import learn_from_cluster, learn_from_own_node, with_learned_names
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
@@ -130,7 +131,8 @@ def pay(
 ) -> None:
     """Pay to one or more addresses, or pay a Lightning invoice.
 
-    PAYEE is an address, a bitcoin: URI, or a name given with `assent label`. AMOUNT needs its unit, BTC or sat. Give a
+    PAYEE is an address, a bitcoin: URI, or a name from `assent label` or `assent policy allow`.
+    AMOUNT needs its unit, BTC or sat. Give a
     Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and otherwise by a swap.
 
     Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
@@ -154,7 +156,7 @@ def pay(
     if is_relayed(call):
         from assent.cli.money.relayed import pay_relayed
 
-        pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
+        pay_relayed(call, wallet, order, read, payees, wait_s=wait_s, yes=yes, dry_run=dry_run)
         return
     options = options.with_wallet(call, payees)
     confirms, signs = not yes and not dry_run, sign_intent and not dry_run
@@ -166,7 +168,7 @@ def pay(
     ):
         network = command.wallet.book.wallet.network
         with reading_bill(order, payees, has_file=batch is not None):
-            asked = read(network, command.wallet.labels)
+            asked = _read_with_names(call, command, partial(read, network, command.wallet.labels), payees)
             order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
         command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
         is_link = len(order.outputs) == len(order.links) == 1
@@ -199,6 +201,21 @@ def _as_for_an_address(order: Order) -> Iterator[None]:
         paid = AlreadyPaid(str(error))
         paid.facts = error.facts
         raise paid from None
+
+
+def _read_with_names(
+    call: Call, command: PaymentCommand, read: Callable[[], PayeeList], typed: Sequence[str]
+) -> PayeeList:
+    """Read the payees, and ask the nodes for any name that has no label here yet."""
+    wallet, datadir = command.wallet, call.locate("client")
+    charter, labels = wallet.known.wallet.charter, wallet.labels
+    return with_learned_names(
+        read,
+        typed,
+        labels,
+        lambda: learn_from_own_node(datadir, charter, labels),
+        lambda: learn_from_cluster(command.unlock(), charter, labels),
+    )
 
 
 def _coins_of(text: str) -> frozenset[OutPoint]:

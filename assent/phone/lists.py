@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client import holdings
+from assent._client.payee_names import learn_from_own_node
 from assent._client.payments.coins import Use, classify
 from assent._client.state import SyncedWallet
 from assent.phone.reports import short
@@ -33,6 +34,8 @@ def listed(wallet: SyncedWallet, wish: ListWish) -> ListResult:
     wallet.sync()  # it also derives the wallet's own addresses, whose labels name no payee
     if isinstance(wish, GetCoins):
         return _coins(wallet, wish.skip)
+    if wallet.ledger.party is not None:
+        learn_from_own_node(wallet.ledger.party.datadir, wallet.known.wallet.charter, wallet.labels)
     names = sorted(_names(wallet), key=lambda payee: (payee.name.casefold(), payee.address))
     return NamesShown(tuple(names[:MAX_LISTED]), len(names[MAX_LISTED:]))
 

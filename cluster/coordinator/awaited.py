@@ -32,7 +32,7 @@ OVERRULED_MS = 5 * 60_000
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
     """Map each pending request, proposed wallet and change of policy or members to those who have yet to reply."""
     persons = frozenset(person.identity for person in coordinator.roster.people)
-    pending = dict(coordinator.policies.awaited(now))
+    pending = {**coordinator.policies.awaited(now), **coordinator.payees.awaited(now.wall_ms)}
     for keygen in coordinator.keygen.makings.values():
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)

@@ -16,6 +16,7 @@ from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
+from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
@@ -134,6 +135,7 @@ class Coordinator:
         self._rest = HandlerScheduler()
         self._known_wallets = 0
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
+        self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self._route()
         self.parts.load_needed()
         for record, head in records.standing():

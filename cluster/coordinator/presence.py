@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.hello import RESTART_EVERY_MS, reads_revocations
+from cluster.protocol.messages.hello import RESTART_EVERY_MS, reads_release_14, reads_revocations
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
 from cluster.protocol.messages.tails import TAIL_REVISION
 from cluster.protocol.roster.roster import Roster
@@ -107,6 +107,14 @@ class Presence:
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
         return who in self._revisions and who not in self._members.unable
+
+    def reads_payees(self, who: bytes) -> bool:
+        """Return True if the peer has greeted since it started, as a release that reads proposed payees."""
+        return self.hello(who) is not None and reads_release_14(self._revisions.get(who, b""))
+
+    def boot_id(self, who: bytes) -> bytes:
+        """Return the id of the present run of a peer that has been heard."""
+        return self._seen[who].boot_id
 
     def reads_revocations(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it takes proofs of revocations."""

@@ -13,6 +13,7 @@ from cluster.protocol.records.changes import ChangeAnswered
 from cluster.protocol.records.journal import ApproverReplyRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import as_in
@@ -28,12 +29,14 @@ class ApproverRecords:
         said_ms: the time of the latest reply to each spend, by spend id. The next reply must be later.
         answers: consent (True) or cancellation (False) of each policy change, by change id.
         approved: the ids of the approved spends.
+        payees: the proposed payees that it made or answered, and those fetched since the start.
     """
 
     wallets: dict[bytes, Wallet] = field(default_factory=dict)
     said_ms: dict[bytes, int] = field(default_factory=dict)
     answers: dict[bytes, bool] = field(default_factory=dict)
     approved: set[bytes] = field(default_factory=set)
+    payees: PayeeBook = field(default_factory=PayeeBook, compare=False)
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ApproverRecords:
@@ -52,6 +55,7 @@ class ApproverRecords:
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the approver's stored wallets and replies from one record of its log."""
+        self.payees.apply(entry)
         match entry:
             case WalletRecord():
                 charter = decode(entry.charter, Charter)

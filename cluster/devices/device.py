@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
 from cluster.devices.greetings import Greetings
+from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.protocol.machine.member_sync import MemberSync
@@ -72,6 +73,7 @@ class Device(ABC):
         self._said_at_ms: int | None = None
         self._greetings = Greetings()
         me = self._message_signer.public
+        self.payees = PayeeExchange(me, self._greetings)
         self.board = enrolled.get("board") or Board(self.roster.first, me)
         is_approver = self.roster.person(me) is not None
         # A coordinator says nothing while an approver reads a change and answers the prompts.
@@ -115,6 +117,8 @@ class Device(ABC):
             self.members.refuse_too_old(sender, turn)
             if opened.header.kind is Kind.MEMBERS:
                 self.members.carry(opened, turn)
+            elif opened.header.kind is Kind.PAYEES:
+                self.payees.carry(opened, self.roster, turn)
             else:
                 self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
@@ -123,6 +127,11 @@ class Device(ABC):
             if bad.code in self.FAILOVER_CODES:
                 self._turning.doubt(sender)
         return self._end(turn)
+
+    def refresh_payees(self, now: Now, entropy: bytes) -> Step:
+        """Ask the coordinators for the proposed payees. They arrive in `payees`."""
+        self.payees.look()
+        return self._end(self._turn(now, entropy))
 
     def clocks_apart(self, now: Now) -> ClockSkew:
         """Compare this device's clock with those of its peers, and return which clocks, if any, are wrong."""
@@ -194,6 +203,7 @@ class Device(ABC):
         if self._turning.turns(now_ms, stalls=self._stalls()):
             self._turn_away(turn)
         self.members.send(turn)
+        self.payees.send(turn)
         again: tuple[Outgoing, ...] = ()
         if self._said_at_ms is None or now_ms - self._said_at_ms >= REPEAT_MS:
             self._said_at_ms = now_ms

@@ -8,7 +8,7 @@ step that sends it, so that a later reply always has a later timestamp.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Unpack
 
 from cluster.devices.approver_records import ApproverRecords
@@ -75,7 +75,7 @@ class Person(Device):
     def __init__(self, *, book: ApproverRecords, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
         """Create an approver. `book` holds the wallets and past decisions loaded from the approver's record log."""
         super().__init__(**enrolled)
-        self.book = book
+        self.book, self.payees.book = book, book.payees
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
         self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
@@ -144,6 +144,20 @@ class Person(Device):
         """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
         self.changes.says(change_id, yes, turn)
+        return self._end(turn)
+
+    def propose_payee(
+        self, addresses: Sequence[str], name: str, wallet_id: bytes, now: Now, entropy: bytes
+    ) -> Step:
+        """Propose a payee to all nodes, as `payees.proposed`. Raise UsageError if that is impossible."""
+        turn = self._turn(now, entropy)
+        self.payees.offer(addresses, name, wallet_id, self.roster, turn)
+        return self._end(turn)
+
+    def answer_payee(self, proposal_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+        """Consent to or cancel a fetched proposal of a payee. Raise ValueError if it is not allowed or too late."""
+        turn = self._turn(now, entropy)
+        self.payees.reply(self.payees.book.dossiers[proposal_id], yes, self.roster, turn)
         return self._end(turn)
 
     def propose_members(self, edits: Edits, now: Now, entropy: bytes) -> Step:

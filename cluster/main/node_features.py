@@ -1,7 +1,8 @@
 """The features of a node on a computer, in the order in which they get records and time."""
 
+from cluster.admin.payee_verbs import PAYEES
 from cluster.features.airgap.admin import AIR_GAP
 from cluster.features.channels.feature import CHANNEL_KEYGEN, CHANNELS
 from cluster.features.oracles.feature import ORACLES
 
-NODE_FEATURES = (AIR_GAP, ORACLES, CHANNEL_KEYGEN, CHANNELS)
+NODE_FEATURES = (AIR_GAP, PAYEES, ORACLES, CHANNEL_KEYGEN, CHANNELS)

@@ -17,6 +17,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -32,6 +33,7 @@ from cluster.protocol.records.payments import (
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.payee_proposals import LIFE_MS
 
 LATER_EVERY = 50
 """The number of records between snapshots after the first. Every command verifies and replays these anew."""
@@ -67,6 +69,8 @@ def _client_needs(entry: Body, _: bytes) -> bool:
 
 
 def _person_needs(entry: Body, _: bytes) -> bool:
+    if isinstance(entry, PayeeStatement):
+        return entry.at_ms > time.time() * 1000 - 2 * LIFE_MS
     if isinstance(entry, ApproverReplyRecord):
         return entry.at_ms > time.time() * 1000 - REPLY_RETENTION_MS
     # Past approvals are looked up on demand in the whole log (`cluster.devices.replaced`).

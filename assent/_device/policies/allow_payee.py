@@ -17,12 +17,13 @@ from assent._device.policies.policies import PolicyCompared, policy_for
 from assent.events import Event, Level, Progress
 from assent.node import Node, Signer
 from cluster.admin.facts import no_policy
-from cluster.admin.pending import ChangeShown
+from cluster.admin.pending import ChangeShown, PayeeProposed
 from cluster.admin.replies import ChangeTexts
 from cluster.errors import UsageError, one_line
 from cluster.io.settings.files import READERS, profile_of_texts
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
 from cluster.protocol.inputs.destinations import read_policy_payee
+from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from taproot import Network
@@ -46,9 +47,6 @@ POLL_S = 2.0
 
 LINGER_S = 6.0
 """Seconds to keep polling once this node's change has all consents, since a peer may still need this owner's."""
-
-DESCRIPTOR_ADDRESSES = 100
-"""How many addresses are allowed, from index 0, when a payee is given as a descriptor."""
 
 
 class ReplacesPendingChange(Event, frozen=True):
@@ -80,10 +78,13 @@ class AwaitingConsents(Event, frozen=True):
 
     missing: tuple[str, ...]
     payee: str
+    change_id: str
 
     def describe(self) -> str:
         """Return who must consent, and the command that they run."""
-        return f"waiting for {', '.join(self.missing)}; they run: assent policy allow {self.payee}"
+        owners = f"; a node's owner who wants the payee too runs: assent policy allow {self.payee}"
+        text = f"waiting for {', '.join(self.missing)}; they run: assent approve {self.change_id[:16]}"
+        return text + owners * any(name.startswith("the owner of") for name in self.missing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +96,7 @@ class Payee:
         text: the same payee in the syntax of a profile.
         list_name: the profile's payee list to add it to, or "" to choose automatically.
         note: the payee's name, which becomes a comment in the profile.
+        address: the same payee as a proposal to all nodes names it.
     """
 
     typed: str
@@ -102,6 +104,7 @@ class Payee:
     list_name: str
     note: str
     scripts: frozenset[bytes]
+    address: str
 
     def added_to(self, texts: Texts) -> dict[str, Texts]:
         """Return the possible ways to add this payee to the profile `texts`, as a map from list name to new
@@ -147,38 +150,38 @@ class AllowPlan:
     texts: Texts | None
 
 
-class PayeeAllowed(Struct, frozen=True):
+class PayeeAllowed(Struct, frozen=True, omit_defaults=True):
     """The result of adding a payee to a node's policy.
 
     Attributes:
         in_force: True if the policy change is already active.
         change: the policy change if it is still pending, and otherwise None.
         agreed: the other nodes that are adding the same payee and received this owner's consent.
+        proposal: the proposal to all nodes, if the payee is added that way. `change` is then None.
     """
 
     payee: str
     in_force: bool
     change: ChangeShown | None
     agreed: list[str]
+    proposal: PayeeProposed | None = None
 
 
 def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
     """Parse an address, a `node:KEY` or a descriptor. Raise UsageError if it is not valid on this network."""
     try:
-        if "(" in typed:
+        if is_descriptor(typed):
             scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
-            text = f'{{descriptor: "{typed}", first: 0, last: {DESCRIPTOR_ADDRESSES - 1}}}'
+            address, text = typed, list_item(typed)
         else:
-            script = read_policy_payee(typed, Network(network), "the payee").script
-            scripts, text = (
-                (script,),
-                str(payee_text(script, Network(network))) if is_link(typed) else typed.strip(),
-            )
+            scripts = (read_policy_payee(typed, Network(network), "the payee").script,)
+            address = str(payee_text(scripts[0], Network(network)))
+            text = address if is_link(typed) else typed.strip()
     except ValueError as error:
         raise UsageError(
             f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"
         ) from None
-    return Payee(typed, text, list_name, one_line(note)[:60], frozenset(scripts))
+    return Payee(typed, text, list_name, one_line(note)[:60], frozenset(scripts), address)
 
 
 def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:
@@ -278,13 +281,12 @@ def _exchange_consents(
                 node.consent(change.id, signer)
                 consented.append(one_line(change.node))
                 progress(Consented(consented[-1]))
-        missing = [
-            name for change in own_changes(changes, plan.wallet) for name in change.missing_consents or ()
-        ]
+        own = own_changes(changes, plan.wallet)
+        missing = [name for change in own for name in change.missing_consents or ()]
         if missing:
             last_missing = time.monotonic()
             if not reported:
-                progress(AwaitingConsents(tuple(missing), plan.payee.typed))
+                progress(AwaitingConsents(tuple(missing), plan.payee.typed, own[0].id))
             reported = True
         elif time.monotonic() - last_missing > LINGER_S:
             break

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 
 from msgspec.structs import asdict
 
 from assent._client.client_device import client_device
 from assent._client.fees import Fee
+from assent._client.payee_names import learn_from_own_node, with_learned_names
 from assent._client.payees import PayeeList
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
@@ -60,20 +62,25 @@ def pay_relayed(
     wallet: str,
     order: Order,
     read: Callable[[Network, Labels], PayeeList],
+    typed: Sequence[str],
     *,
     has_route: bool = False,
     wait_s: int,
     yes: bool,
     dry_run: bool,
 ) -> None:
-    """Run `assent pay` through the first device. `read` parses the payees, with this device's own labels.
+    """Run `assent pay` through the first device. `read` parses the `typed` payees, with this device's own labels.
 
     `has_route` means that the user chose a channel or a swap provider.
     """
     with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
         service = command.service
         with WalletDb.opened(service.node.datadir, service.wallet) as book:
-            asked = read(service.wallet.public.network, Labels(book))
+            labels = Labels(book)
+            learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
+            asked = with_learned_names(
+                partial(read, service.wallet.public.network, labels), typed, labels, learn
+            )
         if (
             has_route
             or order.coins

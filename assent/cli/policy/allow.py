@@ -1,4 +1,4 @@
-"""`assent policy allow`: add a payee to the policy with one command on each node."""
+"""`assent policy allow`: propose a payee to all nodes, or add one to this node's policy."""
 
 from __future__ import annotations
 
@@ -7,11 +7,13 @@ import click
 from assent._client.values import duration_s
 from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow
 from assent._device.policies.policies import change_waits
+from assent._device.policies.propose_payee import check_payee_name, takes_proposals
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node
+from cluster.process.config import read_config
 
 __all__ = ["policy_allow"]
 
@@ -19,7 +21,12 @@ __all__ = ["policy_allow"]
 @click.command("allow", short_help="Add a payee to the policy.")
 @common
 @passphrase_options
-@click.option("--name", "note", default="", help="The payee's name, written as a comment in the profile.")
+@click.option(
+    "--name",
+    "note",
+    default="",
+    help="The payee's name: a comment in the profile, and after a proposal also its name for `assent pay`.",
+)
 @click.option(
     "--list",
     "list_name",
@@ -30,6 +37,7 @@ __all__ = ["policy_allow"]
     ),
 )
 @policy_wallet_option
+@click.option("--here", is_flag=True, help="Change only this node's policy, even if it takes proposals.")
 @click.option(
     "--timeout",
     default="10m",
@@ -39,25 +47,35 @@ __all__ = ["policy_allow"]
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.argument("payee", metavar="ADDRESS")
 def policy_allow(
-    call: Call, *, payee: str, note: str, list_name: str, wallet: str, timeout: str, yes: bool
+    call: Call, *, payee: str, note: str, list_name: str, wallet: str, here: bool, timeout: str, yes: bool
 ) -> None:
-    """Add a payee to the active policy.
+    """Add a payee to the nodes' policies.
 
-    ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet. Run
-    the command on each node that should sign payments to this payee.
+    ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet.
 
-    Adding a payee loosens the policy, so the command may wait for the other nodes' owners to consent.
-    Meanwhile, it gives your consent to any other node that adds the same payee and changes nothing else.
+    If the policy has `change.payees`, as a company's does, run the command once, on a node or an approver's device.
+    It proposes the payee to all nodes, and the others consent with `assent approve`.
+
+    Otherwise run it on each node that should sign payments to this payee. It may wait for the other nodes' owners to
+    consent, and meanwhile gives your consent to any other node that adds the same payee and changes nothing else.
 
     \b
     Examples:
       assent policy allow ADDRESS --name landlord
     """
-    node, timeout_s = Node(call.locate()), duration_s(timeout, "--timeout")
-    node.require_running()
-    plan = plan_allow(
-        node, parse_payee(payee, node.datadir.network, list_name, note), wallet, call.output.report
-    )
+    datadir, timeout_s = call.locate(), duration_s(timeout, "--timeout")
+    is_approver = datadir.config_file.exists() and read_config(datadir).role == "person"
+    node = None if is_approver and not (here or list_name) else Node(datadir)
+    if node is not None:
+        node.require_running()
+    typed = parse_payee(payee, datadir.network, list_name, note)
+    if node is None or (not here and takes_proposals(node, wallet, list_name)):
+        from assent.cli.policy.propose_payee import propose_to_all
+
+        check_payee_name(note)
+        propose_to_all(call, typed, wallet, node, skip_prompt=yes)
+        return
+    plan = plan_allow(node, typed, wallet, call.output.report)
     call.output.talk(f"{plan.payee.note or 'the payee'}: {plan.payee.text}")
     call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
     confirm(call, "Allow it?", "not allowed", skip=yes)

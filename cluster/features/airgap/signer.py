@@ -11,7 +11,8 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Kind, OrderEntry, PolicyConsent
 from cluster.protocol.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
-from cluster.signer.node.peer_changes import PeerChange, PeerChanges
+from cluster.signer.node.peer_changes import PeerChange
+from cluster.signer.node.policies import PolicyHandler
 from cluster.signer.node.signing import SigningHandler
 from cluster.signer.node.vault import reserved_for
 from cluster.signer.peers.heartbeats import BeatHandler
@@ -25,10 +26,10 @@ class ReserveHandler(Part):
 
     kinds = frozenset({Kind.RESERVE})
 
-    def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: PeerChanges) -> None:
+    def __init__(self, signing: SigningHandler, beats: BeatHandler, policies: PolicyHandler) -> None:
         self._signing = signing
         self._beats = beats
-        self._changes = changes
+        self._policies, self._changes = policies, policies.heard
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Send a coordinator this node's contribution to an air-gapped signer's file, such as approval and
@@ -47,6 +48,9 @@ class ReserveHandler(Part):
         changes = tuple(_seen(item, age_ms, turn) for item, age_ms in ages if age_ms is not None)[
             -MAX_LISTED:
         ]
+        if (payees := self._policies.payees) is not None:
+            proposed = (ChangeSeen(key, age_ms, None) for key, age_ms in payees.ages_for(reserve.node, turn))
+            changes = (*changes, *proposed)[:MAX_LISTED]
         turn.reply(
             message, Kind.RESERVED, Reserved(reserve.node, self._entry(message, turn), furthest, changes)
         )

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.features.audit.dealing import Steps, check_dealing
+from cluster.features.audit.payees import AddedPayees
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
@@ -55,9 +56,10 @@ def check_members(run: Run, result: Result) -> None:
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height))
     for chain in run.of_role("node"):
         known = _Known(Board(run.history.first, chain.identity))
-        steps = Steps()
+        steps, payees = Steps(), AddedPayees(chain.identity)
         for entry in chain.entries:
-            if fault := steps.fault(entry, known.board) or _fault(run, entry, known):
+            fault = payees.fault(entry, known.board.roster, known.suspended)
+            if fault := steps.fault(entry, known.board) or _fault(run, entry, known) or fault:
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
             _apply(run, entry, known)

@@ -79,6 +79,7 @@ from cluster.protocol.messages.oracles import (
     CoinsQuery,
     OracleOffer,
 )
+from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeReport, Payees
 from cluster.protocol.messages.people import (
     ApproverReply,
     OpenList,
@@ -254,6 +255,10 @@ class Kind(IntEnum):
     ACTIVITY = 125
     WALLET_RELAY = 130
     WALLET_RELAY_REPLY = 131
+    PAYEE_PROPOSAL = 140
+    PAYEE_REPLY = 141
+    PAYEE_REPORT = 142
+    PAYEES = 143
     MEMBERS = 200
     ORACLE_OFFER = 210
     COINS_QUERY = 211
@@ -302,6 +307,7 @@ Body = (
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
+    | PayeeProposal | PayeeReply | PayeeReport | Payees
     | ClockAsk | ClockReply | ClockRelay
     | FreezeRequest | FreezeReceipt | FreezeRelay
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
@@ -488,6 +494,12 @@ KINDS: dict[Kind, KindRule] = {
     Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
     Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the approver's consent", "is ignored"),
+    Kind.PAYEE_PROPOSAL: _rule(PayeeProposal, 2 * 1024, "", "the proposal", "is ignored"),
+    Kind.PAYEE_REPLY: _rule(PayeeReply, 1024, "", "the reply", "is ignored"),
+    Kind.PAYEE_REPORT: _rule(PayeeReport, 8 * 1024, "", "the end of the proposal", "replaces the older one"),
+    Kind.PAYEES: _rule(
+        Payees, _LARGE, "node coordinator client person", "every statement but receipts", "is ignored"
+    ),
     Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),
     Kind.PERSON_SAYS: _rule(ApproverReply, 1024, "person", "the reply", "the stored state of that request"),
     Kind.PERSON_RELAY: _rule(

@@ -111,6 +111,7 @@ from cluster.protocol.records.offline import (
     StatementsWanted,
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
 from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
@@ -141,6 +142,8 @@ KINDS: dict[str, type[Body]] = {
     "change-ended": ChangeEnded,
     "change-heard": ChangeAnnounced,
     "change-answered": ChangeAnswered,
+    "payee-statement": PayeeStatement,
+    "payee-timed": PayeeTimed,
     "boot": BootRecord,
     "clock": ClockRecord,
     "hour": HourRecord,

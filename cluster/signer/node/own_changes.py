@@ -239,7 +239,7 @@ class Changes:
         if not weighing.loosens:
             own = profiles.kept.get(wallet_id)
             if own is None or texts_of(own) != texts:
-                self._adopt(texts, wallet_id, turn)
+                self.adopt(texts, wallet_id, turn)
                 self._end_overtaken(turn)
             return True
         now_ms = self._judge.budget_time(turn.now)
@@ -390,10 +390,11 @@ class Changes:
             self._end(pending, ChangeState.UNREADABLE, self._me, turn)
             return
         self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
-        self._adopt(pending.texts, pending.terms.wallet_id, turn)
+        self.adopt(pending.texts, pending.terms.wallet_id, turn)
         self._end_overtaken(turn)
 
-    def _adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
+    def adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
+        """Activate a profile. The caller must have checked that this is allowed."""
         policy_ms = self._judge.budget_time(turn.now)
         record = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
         turn.store(record, wallet_id)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
-from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Hello, Kind, WalletState
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -19,11 +19,12 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.profiles import Profiles, Texts
 from cluster.signer.node.own_changes import Changes, Pending
 from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.payees import PayeeHandler
 from cluster.signer.node.peer_changes import PeerChanges
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.ages import Age, AgeHandler
 
-_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
+_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.PAYEES})
 
 
 class PolicyHandler:
@@ -37,8 +38,10 @@ class PolicyHandler:
         self._wallets = wallets
         self.own = Changes(roster, me, judge)
         self.heard = PeerChanges(roster, me, judge, wallets)
+        self.payees: PayeeHandler | None = None
+        """Set by the feature, which gives the handler a way to edit a policy's text."""
         self._ages = ages
-        ages.sources.append(self.heard.age_ms)
+        ages.sources += (self.heard.age_ms, self.payee_age_ms)
         self._coordinator_clocks = PeerClocks()
         self._checked_at_ms: dict[bytes, int] = {}
         """On a phone, the wall time at which a coordinator's clock first agreed with it during each change."""
@@ -52,6 +55,10 @@ class PolicyHandler:
     def profiles(self) -> Profiles:
         """The active profiles."""
         return self._judge.profiles
+
+    def payee_age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
+        """Return how long this node has known a proposed payee, or None."""
+        return None if self.payees is None else self.payees.age_ms(proposal_id, turn)
 
     def state_of(self, plan: WalletProposal) -> WalletState:
         """Return the wallet status that this node reports to coordinators: set-up stage, policy hash and version."""
@@ -83,10 +90,15 @@ class PolicyHandler:
                 f"this profile could never be loosened again, because the roster lacks {missing}; "
                 "use roles from the roster under `change:`"
             )
-        return self.own.propose(texts, wallet_id, turn)
+        is_active = self.own.propose(texts, wallet_id, turn)
+        if self.payees is not None and old is not None and old.digest != self.profiles.digest_for(wallet_id):
+            self.payees.tightened(wallet_id, turn)
+        return is_active
 
     def knows(self, subject: bytes) -> bool:
-        """Return True if `subject` is the id of a known policy change."""
+        """Return True if `subject` is the id of a known policy change or proposed payee."""
+        if self.payees is not None and subject in self.payees.dossiers:
+            return True
         return self.own.find(subject) is not None or subject in self.own.ended or subject in self.heard.heard
 
     def answer(self, answer: Answer, turn: Turn) -> bool:
@@ -95,7 +107,9 @@ class PolicyHandler:
         Return True if the policy has changed. Raises ValueError if the reply is too late or not allowed.
         """
         change_id, yes = answer.subject, answer.yes
-        if change_id in self.heard.heard:
+        if self.payees is not None and change_id in self.payees.dossiers:
+            self.payees.answer(change_id, yes, turn)
+        elif change_id in self.heard.heard:
             self.heard.answer(answer, turn)
         elif change_id in self.own.ended:
             raise ValueError(
@@ -111,7 +125,11 @@ class PolicyHandler:
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed message about a policy change from another node or an approver."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a policy")
-        if inner.header.kind is Kind.POLICY_CHANGE:
+        if inner.header.kind is Kind.PAYEES:  # a bundle wraps them
+            if self.payees is None or inner.header.sender != message.header.sender:
+                raise BadMessage("letter-sender", "the wrapped payees are not from the coordinator")
+            self.payees.receive(inner, turn)
+        elif inner.header.kind is Kind.POLICY_CHANGE:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:
             self.own.receive(inner, turn)
@@ -128,17 +146,23 @@ class PolicyHandler:
         """Run the timers of pending changes, and return True if the policy changed."""
         if self.own.is_phone:
             pending = self.own.pending.values()
-            self._ages.ask([change.terms.id for change in pending], turn)
+            proposed = [] if self.payees is None else [dossier.id for dossier in self.payees.pending()]
+            self._ages.ask([*(change.terms.id for change in pending), *proposed], turn)
+            if self.payees is not None:
+                self.payees.time_on_phone(self._ages, self._is_clock_checked(turn), turn)
             self.own.ages = {
                 change.terms.id: age for change in pending if (age := self._age_on_phone(change, turn))
             }
         return self.own.tick(turn)
 
+    def _is_clock_checked(self, turn: Turn) -> bool:
+        offsets_ms = self._coordinator_clocks.ahead_ms(turn.now).values()
+        return any(abs(offset_ms) <= MESSAGE_LIFE_MS for offset_ms in offsets_ms)
+
     def _age_on_phone(self, change: Pending, turn: Turn) -> Age | None:
         """Return a change's age. A thief can set the wall clock, so a coordinator's must agree with it."""
         terms, now_ms = change.terms, turn.now.wall_ms
-        offsets_ms = self._coordinator_clocks.ahead_ms(turn.now).values()
-        is_checked = any(abs(offset_ms) <= MESSAGE_LIFE_MS for offset_ms in offsets_ms)
+        is_checked = self._is_clock_checked(turn)
         if is_checked and terms.id not in self._checked_at_ms:
             since = change.since
             turn.store(ChangeDelayed(now_ms, terms.id, since.policy_ms, since.sure), terms.wallet_id)
@@ -151,4 +175,5 @@ class PolicyHandler:
 
     def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
         """Return a prompt for each policy change that awaits the consent of this node's owner."""
-        return (*self.own.questions(now), *self.heard.questions(now.wall_ms))
+        payees = () if self.payees is None else self.payees.questions(now)
+        return (*self.own.questions(now), *self.heard.questions(now.wall_ms), *payees)

@@ -69,7 +69,8 @@ def test_it_proposes_and_agrees_to_what_allows_the_same_payee_and_no_more(
         code, said, told = allow(capsys, BOB, "--name", "bob")
         assert code == 5
         assert said["agreed"] == ["node1"]
-        assert "waiting for the owner of role1; they run: assent policy allow" in told
+        assert "waiting for the owner of role1; they run: assent approve " in told
+        assert "who wants the payee too runs: assent policy allow" in told
         [pending] = world.node("node0").policies.own.pending.values()
         assert pending.texts == Texts(with_payee(POLICY, "friends", BOB, "bob"))
         assert allow(capsys, BOB)[1]["change"]["id"] == pending.terms.id.hex(), "given again, it goes on"

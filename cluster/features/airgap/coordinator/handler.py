@@ -60,6 +60,7 @@ class OfflineHandler(Part):
             coordinator.people,
             coordinator.policies,
             coordinator.members,
+            coordinator.payees,
         )
         self._presence = coordinator.presence
         self._signing = coordinator.signing

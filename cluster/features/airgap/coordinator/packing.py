@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygen import KeygenHandler
+from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
 from cluster.features.airgap.coordinator.known import OfflineSigners
@@ -71,6 +72,7 @@ class Packer:
     people: PeopleHandler
     policies: PolicyForwarder
     members: MemberSync
+    payees: PayeeForwarder
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
@@ -79,7 +81,7 @@ class Packer:
         members = turn.packed(lambda: self._brief_members(bundle_job, turn))
         if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
             return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
-        messages = _fitting(turn.packed(lambda: self._brief(node, round_trip, turn)))
+        messages = _fitting(turn.packed(lambda: self._brief(bundle_job, turn)))
         oracles: tuple[bytes, ...] = ()
         if bundle_job.poll is not None:
             room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
@@ -131,10 +133,12 @@ class Packer:
             with_statements=with_statements,
         )
 
-    def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:
+    def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
+        node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
             self.policies.brief(node, turn)
+            self.payees.brief(node, bundle_job.letter.header.sender, turn)
         else:
             self.people.brief(round_trip.job, node, turn)
 

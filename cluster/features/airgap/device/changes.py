@@ -42,6 +42,33 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
                 owner.tell(f"  {line}")
         else:
             _warn_of_silent_nodes(run, pending, owner)
+    _advance_payees(run, owner)
+
+
+def _advance_payees(run: OfflineRun, owner: Owner) -> None:
+    """Take each proposed payee's age from the online nodes' reports, and show those that cannot be approved yet."""
+    payees = run.node.policies.payees
+    if payees is None:
+        return
+    pending = payees.pending()
+    for dossier in pending:
+        reports = run.brought.reserved.items()
+        known = {
+            peer: it.known_ms
+            for peer, report in reports
+            for it in report.changes
+            if it.change_id == dossier.id
+        }
+        if (age := witnessed_age(known, run.node.keygen.wallets.values())) is not None:
+            payees.ages[dossier.id] = age
+    if pending:
+        run.do(payees.tick)
+    for dossier in (it for it in payees.pending() if not payees.is_asked(it, run.now.wall_ms)):
+        for line in payees.lines(dossier, run.now.wall_ms):
+            owner.tell(line)
+        owner.tell(
+            "bring a new bundle once it has its consents and its cooldown is over; you then approve it here"
+        )
 
 
 def _warn_of_silent_nodes(run: OfflineRun, pending: Pending, owner: Owner) -> None:
@@ -60,6 +87,13 @@ def _warn_of_silent_nodes(run: OfflineRun, pending: Pending, owner: Owner) -> No
 
 def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
     """Show how a change of this device's policy has ended. Return False if it is not such a change."""
+    payees = run.node.policies.payees
+    if payees is not None and change_id in payees.dossiers:
+        state = payees.state_of(payees.dossiers[change_id]).replace("-", " ")
+        owner.tell(
+            f"the payee {change_id.hex()[:16]} is {state} on this device; import the answer to tell the others"
+        )
+        return True
     ended = run.node.policies.own.ended.get(change_id)
     if ended is not None:
         owner.tell(f"{_name(change_id)} is {ended.code.replace('-', ' ')}")

@@ -269,6 +269,10 @@ class OfflineRun(SignerRun):
             for message in self.said
             if message.header.kind in ANSWER_KINDS and message.header.kind is not Kind.HEARTBEAT
         ]
+        earlier = [message for message in news if message.header.kind is Kind.PAYEES][
+            :-1
+        ]  # the last has it all
+        news = [message for message in news if message not in earlier]
         if not (news or self.verdict or self.drilled):
             return None
         if self._names_oracles():

@@ -11,6 +11,7 @@ from msgspec import Struct, to_builtins
 from cluster.admin.answered import Answered
 from cluster.admin.facts import called
 from cluster.admin.node_handler import NodeHandler
+from cluster.admin.payee_verbs import PAYEES
 from cluster.admin.proofs import proof_of
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
@@ -56,7 +57,7 @@ ADDRESSES_AT_ONCE = 5
 
 ANCHOR = "anchor"
 
-FEATURES = (AIR_GAP, ORACLES, CHANNEL_KEYGEN, CHANNELS)
+FEATURES = (AIR_GAP, PAYEES, ORACLES, CHANNEL_KEYGEN, CHANNELS)
 """A phone refuses to join a channel wallet. It lacks their code, so it would sign nothing for one."""
 
 _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})

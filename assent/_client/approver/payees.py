@@ -1,0 +1,128 @@
+"""Let an approver propose a payee to all nodes, list the proposals, and consent to or cancel them.
+
+The device verifies the proposer's signature and every node's report itself.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Sequence
+
+from assent._client.approver.approver import LOOK_S
+from assent._client.approver.shown_ids import check_prefix, store_shown
+from cluster.admin.facts import called
+from cluster.admin.payee_views import payee_at_approver, shown_at_approver
+from cluster.admin.pending import PayeeProposed
+from cluster.errors import PeerError, StateError, Waiting
+from cluster.process.device_connection import PersonConnection, now
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.payee_book import Dossier
+
+__all__ = ["find_payees", "list_payees", "propose_payee", "reply_to_payee"]
+
+RECEIPT_S = 10.0
+"""Seconds to wait for the first node to confirm a proposal or a reply."""
+
+_OTHERS_S = 2.0
+_POLL_S = 0.2
+
+
+def list_payees(connection: PersonConnection) -> list[PayeeProposed]:
+    """Fetch the open proposals from every coordinator. Raise PeerError if no coordinator replies."""
+    _fetch(connection)
+    shown = shown_at_approver(connection.person, now().wall_ms)
+    store_shown(connection.datadir, (bytes.fromhex(payee.id) for payee in shown))
+    return shown
+
+
+def find_payees(connection: PersonConnection, prefix: str) -> list[PayeeProposed]:
+    """Return the proposals, in any state, whose id starts with the hex `prefix`.
+
+    Raise UsageError if the only one is not the one that this device showed earlier.
+    """
+    _fetch(connection)
+    person = connection.person
+    found = [it for it in person.payees.book.dossiers.values() if it.id.hex().startswith(prefix.lower())]
+    if len(found) == 1:
+        check_prefix(connection.datadir, prefix.lower(), found[0].id)
+        store_shown(connection.datadir, [found[0].id])
+    return [payee_at_approver(person, dossier, now().wall_ms) for dossier in found]
+
+
+def reply_to_payee(connection: PersonConnection, payee_id: str, *, consent: bool) -> PayeeProposed:
+    """Consent to a proposal that was listed or found, or cancel it, and wait briefly for the nodes' receipts.
+
+    Raises:
+        StateError: the reply is too late, or is not this approver's to give.
+        Waiting: no node has confirmed the reply.
+    """
+    person, proposal_id = connection.person, bytes.fromhex(payee_id)
+    try:
+        connection.send(person.answer_payee(proposal_id, consent, now(), os.urandom(32)))
+    except ValueError as error:
+        raise StateError(str(error), code="reply-not-allowed") from None
+    dossier = person.payees.book.dossiers[proposal_id]
+    if not _await_receipts(connection, dossier):
+        raise Waiting(
+            "no node has confirmed your reply; the coordinator forwards it to each once it is online "
+            "(`assent run` there), unless you are suspended there; run this command again to check",
+            code="reply-undelivered",
+        )
+    return payee_at_approver(person, dossier, now().wall_ms)
+
+
+def propose_payee(
+    connection: PersonConnection, addresses: Sequence[str], name: str, *, wallet: str = ""
+) -> PayeeProposed:
+    """Propose a payee, or consent if the same proposal is pending, and wait briefly for the nodes' receipts.
+
+    Raises:
+        UsageError: the name or an address is invalid, the name is taken, or too many proposals are open.
+        PeerError: no coordinator carries proposals.
+    """
+    person = connection.person
+    _fetch(connection)
+    if not person.payees.carriers:
+        raise PeerError(
+            f"{connection.where} runs a release before 0.14, which carries no proposals of payees; upgrade it, "
+            "or have each node's owner run `assent policy allow ADDRESS --here`",
+            code="coordinator-too-old",
+        )
+    wallet_id = called(wallet, person.wallets.values()).wallet_id if wallet else NO_WALLET
+    connection.send(person.propose_payee(addresses, name, wallet_id, now(), os.urandom(32)))
+    dossier = person.payees.proposed
+    assert dossier is not None
+    store_shown(connection.datadir, [dossier.id])
+    _await_receipts(connection, dossier)
+    return payee_at_approver(person, dossier, now().wall_ms)
+
+
+def _fetch(connection: PersonConnection) -> None:
+    person, has_answer = connection.person, False
+    for _ in connection.rounds():
+        if not person.has_listed:  # the list brings the wallets, whose names a proposal is shown with
+            connection.send(person.look(set(), now(), os.urandom(32)))
+            connection.wait(lambda: person.is_loaded, LOOK_S)
+        has_answer |= _refresh(connection, LOOK_S)
+    if not has_answer:
+        raise PeerError(connection.silence, code="coordinator-unreachable")
+
+
+def _refresh(connection: PersonConnection, timeout_s: float) -> bool:
+    person = connection.person
+    connection.send(person.refresh_payees(now(), os.urandom(32)))
+    return connection.wait(lambda: person.payees.is_loaded(person.coordinator), timeout_s)
+
+
+def _await_receipts(connection: PersonConnection, dossier: Dossier) -> bool:
+    """Wait until every node has confirmed this device's statement, or one has for a while. Return True if any has."""
+    payees, deadline = connection.person.payees, time.monotonic() + RECEIPT_S
+    while len(confirming := payees.confirming(dossier)) < len(connection.person.roster.nodes):
+        if confirming:
+            deadline = min(deadline, time.monotonic() + _OTHERS_S)
+        if time.monotonic() >= deadline:
+            break
+        connection.wait(lambda: False, _POLL_S)
+        _refresh(connection, _OTHERS_S)
+    return bool(confirming)

@@ -1,0 +1,75 @@
+"""Learn the names of the payees that a proposal has added, as labels of their addresses.
+
+A name counts once t of the wallet's nodes have signed that its payee is in force. It never replaces a label, and
+never joins one that another address has, since people pay by label.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import TypeVar
+
+from assent._client.session import ClientSession
+from assent.node import Node
+from cluster.errors import ClusterError, PeerError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.labels import Labels
+from cluster.process.device_connection import now
+from cluster.protocol.inputs.proposed_payees import check_name
+from cluster.protocol.wallets.charter import Charter
+
+__all__ = ["learn_from_cluster", "learn_from_own_node", "with_learned_names"]
+
+T = TypeVar("T")
+
+_LOOK_S = 10.0
+
+
+def with_learned_names(
+    read: Callable[[], T], typed: Sequence[str], labels: Labels, *sources: Callable[[], None]
+) -> T:
+    """Return `read()`. While it fails for a name in `typed`, learn from the next source, and read again."""
+    for learn in sources:
+        try:
+            return read()
+        except UsageError as error:
+            if error.code != "unknown-payee" or not any(_is_unknown_name(text, labels) for text in typed):
+                raise
+        with suppress(PeerError, UsageError):  # no coordinator, or no passphrase; the name's error says more
+            learn()
+    return read()
+
+
+def _is_unknown_name(text: str, labels: Labels) -> bool:
+    try:
+        check_name(text)
+    except ValueError:
+        return False
+    return bool(text) and not labels.addresses_named(text)
+
+
+def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> None:
+    """Label the payees that the node on this device knows, if one runs. That needs no passphrase."""
+    device = DataDir(datadir.root.parent, datadir.network)
+    with suppress(ClusterError):
+        node = Node(device if device.beside("client").path == datadir.path else datadir)
+        _store(node.payee_names(charter.name), labels)
+
+
+def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> None:
+    """Fetch the proposals from a coordinator, and label their payees. Raise PeerError if none can be reached."""
+    with client.line() as connection:
+        device = connection.client
+        connection.send(device.refresh_payees(now(), os.urandom(32)))
+        connection.wait(lambda: device.payees.is_loaded(device.coordinator), _LOOK_S)
+    _store(device.payees.book.added_names(charter), labels)
+
+
+def _store(names: Mapping[str, str], labels: Labels) -> None:
+    known = labels.of("addr")
+    taken = {label.casefold() for label in known.values()}
+    for address, name in names.items():
+        if not known.get(address) and name.casefold() not in taken:
+            labels.put("addr", address, name)

@@ -1,0 +1,62 @@
+"""Propose a payee to all nodes from a running node, and say what the proposal waits for."""
+
+from __future__ import annotations
+
+import time
+
+from assent._device.policies.allow_payee import Payee
+from assent._device.policies.policies import policy_for
+from assent.node import Node, Signer
+from cluster.admin.pending import PayeeProposed
+from cluster.errors import ClusterError, Refused, UsageError, Waiting
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.inputs.proposed_payees import check_name
+from cluster.protocol.requests.payee_words import date
+from cluster.protocol.requests.policy_changes import rule_of
+
+__all__ = ["check_payee_name", "proposal_waits", "propose_at_node", "takes_proposals"]
+
+_RECEIPTS_S, _POLL_S = 3.0, 0.1
+
+
+def takes_proposals(node: Node, wallet: str, list_name: str) -> bool:
+    """Return True if the node's policy has `change.payees`, and `list_name` is that list or empty."""
+    policy = policy_for(wallet, node.policies())
+    growing = "" if policy is None else rule_of(profile_of_texts(policy.text, policy.base or "")).payees
+    return bool(growing) and list_name in {"", growing}
+
+
+def check_payee_name(name: str) -> None:
+    """Raise UsageError if a proposal cannot have this name."""
+    try:
+        check_name(name)
+    except ValueError as error:
+        raise UsageError(f"--name: {error}", code="invalid-payee") from None
+
+
+def propose_at_node(node: Node, payee: Payee, wallet: str, signer: Signer) -> PayeeProposed:
+    """Propose a payee, or consent if the same proposal is pending, and wait briefly for the other nodes' receipts."""
+    proposal = node.propose_payee([payee.address], payee.note, signer, wallet=wallet)
+    deadline = time.monotonic() + _RECEIPTS_S
+    while any(other.state == "unknown" for other in proposal.nodes) and time.monotonic() < deadline:
+        time.sleep(_POLL_S)
+        proposal = next((it for it in node.find(proposal.id) if isinstance(it, PayeeProposed)), proposal)
+    return proposal
+
+
+def proposal_waits(proposal: PayeeProposed) -> ClusterError:
+    """Return the error for a proposal that is not in force: who must do what and by when, or that no node takes it."""
+    short_id, states = proposal.id[:16], {node.state for node in proposal.nodes}
+    if "pending" not in states and states != {"unknown"}:
+        return Refused(
+            f"no node that has answered takes the proposal {short_id}, for the reasons above; a node's owner can "
+            "add the payee there with `assent policy allow ADDRESS --here`",
+            code="payee-not-taken",
+        )
+    text = f"the payee waits as proposal {short_id}"
+    if proposal.missing or states == {"unknown"}:
+        who = ", and ".join(proposal.missing) or "those whom the nodes' policies name"
+        text += f"; {who} must run `assent approve {short_id}` before {date(proposal.expires_at_ms)}"
+    if proposal.takes_effect_at_ms:
+        text += f"; it takes effect on {date(proposal.takes_effect_at_ms)} at the earliest"
+    return Waiting(text, code="policy-change-pending")

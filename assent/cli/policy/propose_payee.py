@@ -1,0 +1,32 @@
+"""`assent policy allow` where one proposal adds the payee on all nodes."""
+
+from __future__ import annotations
+
+from assent._client.approver.payees import propose_payee
+from assent._device.policies.allow_payee import Payee, PayeeAllowed
+from assent._device.policies.propose_payee import proposal_waits, propose_at_node
+from assent.cli.call import Call
+from assent.cli.owner import confirm, owner_signer
+from assent.cli.people import as_person
+from assent.events import Level
+from assent.node import Node
+
+__all__ = ["propose_to_all"]
+
+
+def propose_to_all(call: Call, payee: Payee, wallet: str, node: Node | None, *, skip_prompt: bool) -> None:
+    """Propose a payee at `node`, or else on an approver's device. Raise Waiting unless it is in force already."""
+    call.output.talk(f"{payee.note or 'the payee'}: {payee.text}")
+    call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
+    confirm(call, "Propose it to all nodes? That is also your consent.", "not proposed", skip=skip_prompt)
+    if node is None:
+        with as_person(call) as (connection, _):
+            proposal = propose_payee(connection, [payee.address], payee.note, wallet=wallet)
+    else:
+        proposal = propose_at_node(node, payee, wallet, owner_signer(call, node))
+    call.output.talk("\n".join(proposal.lines))
+    result = PayeeAllowed(payee.typed, proposal.state == "in-force", None, [], proposal)
+    if not result.in_force:
+        call.output.give(result, proposal.id)
+        raise proposal_waits(proposal)
+    call.output.give(result, call.output.styled(f"allowed: {payee.typed}", Level.APPROVAL))

@@ -1,0 +1,250 @@
+"""The proposed payees that one machine knows, each with its replies and the nodes' reports.
+
+Every statement is verified on arrival. Proposals, replies and ends can be stored, and their number is bounded; a
+node's receipt is replaced too often for that, and is sent again after a restart.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from hashlib import sha256
+
+from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner, stored_message
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.payees import (
+    MAX_PARTIES,
+    PackedDossier,
+    PayeeProposal,
+    PayeeReply,
+    PayeeReport,
+    PayeeState,
+)
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.requests.payee_proposals import LIFE_MS, check_proposal, proposal_id, rule_in
+from cluster.protocol.requests.policy_changes import may_send
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter
+
+MAX_RECENT = 256
+"""The most proposals of one proposer that are kept while they are recent: until `LIFE_MS` after their expiry."""
+
+MAX_OLD = 4_096
+"""The most older proposals, which are kept only for the names of the payees that they added."""
+
+
+@dataclass(slots=True)
+class Dossier:
+    """A proposed payee with the statement that counts of each party. `letters` holds them by kind and author."""
+
+    id: bytes
+    wallet_id: bytes
+    proposer: bytes
+    proposal: PayeeProposal
+    signed: SignedMessage
+    replies: dict[bytes, bool] = field(default_factory=dict)
+    reports: dict[bytes, PayeeReport] = field(default_factory=dict)
+    letters: dict[tuple[Kind, bytes], SignedMessage] = field(default_factory=dict)
+    digest: bytes = b""
+
+    @classmethod
+    def of(cls, message: Message) -> Dossier:
+        """Begin the dossier of a verified proposal."""
+        header = message.header
+        assert isinstance(message.body, PayeeProposal)
+        dossier = cls(header.request_id, header.wallet_id, header.sender, message.body, message.signed)
+        dossier.replies[header.sender], dossier.digest = True, digest_of(dossier.packed())
+        return dossier
+
+    def is_news(self, message: Message) -> bool:
+        """Return True if a reply or report supersedes its author's earlier one."""
+        body, author = message.body, message.header.sender
+        if isinstance(body, PayeeReply):
+            said = self.replies.get(author)
+            return len(self.replies) < MAX_PARTIES if said is None else said and not body.yes
+        assert isinstance(body, PayeeReport)
+        earlier = self.reports.get(author)
+        return len(self.reports) < MAX_PARTIES if earlier is None else _rank(body) > _rank(earlier)
+
+    def add(self, message: Message) -> None:
+        """Take a verified reply or report, if it is news."""
+        if not self.is_news(message):
+            return
+        body, author = message.body, message.header.sender
+        if isinstance(body, PayeeReply):
+            self.replies[author] = body.yes
+        elif isinstance(body, PayeeReport):
+            self.reports[author] = body
+        self.letters[message.header.kind, author] = message.signed
+        self.digest = digest_of(self.packed())
+
+    def packed(self) -> PackedDossier:
+        """Return the dossier as it is sent."""
+        return PackedDossier(self.signed, tuple(self.letters[key] for key in sorted(self.letters)))
+
+    def said(self, *, yes: bool) -> list[bytes]:
+        """Return the parties that have consented, the proposer among them, or else those that have cancelled."""
+        return [who for who, reply in self.replies.items() if reply is yes]
+
+    def nodes_in(self, state: PayeeState) -> list[bytes]:
+        """Return the nodes that report this state."""
+        return [node for node, report in self.reports.items() if report.state == state]
+
+    def is_open_at(self, node: bytes) -> bool:
+        """Return True unless a node has reported an end."""
+        return node not in self.reports or self.reports[node].state == PayeeState.PENDING
+
+    def receipts(self) -> list[PayeeReport]:
+        """Return the reports of the nodes at which the proposal is pending."""
+        return [self.reports[node] for node in self.nodes_in(PayeeState.PENDING)]
+
+    def state(self, wall_ms: int) -> str:
+        """Return the state that most nodes report. A tie counts as pending if that is among the tied states."""
+        unended = PayeeState.EXPIRED if self.proposal.expires_at_ms <= wall_ms else PayeeState.PENDING
+        if not self.replies[self.proposer]:
+            unended = PayeeState.CANCELLED
+        states = Counter(
+            unended if it.state == PayeeState.PENDING else it.state for it in self.reports.values()
+        )
+        return max(states, key=lambda state: (states[state], state == unended), default=unended)
+
+    def awaits(self, who: bytes, roster: Roster, wall_ms: int) -> bool:
+        """Return True if a node reports that it lacks a consent which this party can give."""
+        if who in self.replies or self.proposal.expires_at_ms <= wall_ms or not self.replies[self.proposer]:
+            return False
+        return any(
+            may_send(rule_in(report, only_lacking=True), roster, who, yes=True)
+            and not any(may_send(rule_in(report), roster, other, yes=False) for other in self.said(yes=False))
+            for report in self.receipts()
+        )
+
+    def is_recent(self, now_ms: int) -> bool:
+        """Return True until `LIFE_MS` after the expiry."""
+        return now_ms < self.proposal.expires_at_ms + LIFE_MS
+
+    def is_added(self, roster: Roster) -> bool:
+        """Return True if more than one node has the payee in force, or the only node."""
+        return len(self.nodes_in(PayeeState.IN_FORCE)) >= min(2, len(roster.nodes))
+
+    def is_same_payee(self, addresses: Sequence[str]) -> bool:
+        """Return True if the proposal has exactly these addresses."""
+        return set(self.proposal.addresses) == set(addresses)
+
+
+def _rank(report: PayeeReport) -> tuple[int, int]:
+    if report.state == PayeeState.PENDING:
+        return 0, report.serial
+    return 1 + (report.state == PayeeState.REMOVED), 0
+
+
+def digest_of(packed: PackedDossier) -> bytes:
+    """Return the 16 bytes by which machines tell whether they hold the same statements."""
+    return sha256(b"".join(signed.signature for signed in (packed.proposal, *packed.statements))).digest()[
+        :16
+    ]
+
+
+def is_lasting(message: Message) -> bool:
+    """Return True for a statement that is worth storing, which is any but a receipt."""
+    return not isinstance(message.body, PayeeReport) or message.body.state != PayeeState.PENDING
+
+
+class PayeeBook:
+    """A machine's dossiers by proposal id, oldest first."""
+
+    def __init__(self) -> None:
+        self.dossiers: dict[bytes, Dossier] = {}
+
+    def apply(self, entry: Body) -> None:
+        """Take a new or replayed record."""
+        if isinstance(entry, PayeeStatement):
+            self.add(stored_message(entry.letter))
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record of a proposal that has been forgotten."""
+        return not isinstance(entry, PayeeStatement | PayeeTimed) or entry.proposal_id in self.dossiers
+
+    def add(self, message: Message) -> None:
+        """Take a verified statement."""
+        dossier = self.dossiers.get(message.header.request_id)
+        if isinstance(message.body, PayeeProposal):
+            self.dossiers[message.header.request_id] = dossier or Dossier.of(message)
+        elif dossier is not None:
+            dossier.add(message)
+
+    def forget(self, now_ms: int, is_kept: Callable[[Dossier], bool]) -> None:
+        """Drop the dossiers that are neither recent nor kept. Their proposals have expired, so none can serve again."""
+        for dossier in [it for it in self.dossiers.values() if not it.is_recent(now_ms) and not is_kept(it)]:
+            del self.dossiers[dossier.id]
+
+    def named(self, name: str) -> Iterator[Dossier]:
+        """Yield the dossiers of the payees with this name, in any case. No payee has the empty name."""
+        wanted = name.casefold()
+        return (it for it in self.dossiers.values() if name and it.proposal.name.casefold() == wanted)
+
+    def added_names(self, charter: Charter) -> dict[str, str]:
+        """Return the name of each address that t of a wallet's nodes report in force. The first name of each counts."""
+        members, names = {member.identity for member in charter.members}, dict[str, str]()
+        for dossier in sorted(self.dossiers.values(), key=lambda it: it.proposal.made_at_ms):
+            is_added = len(members.intersection(dossier.nodes_in(PayeeState.IN_FORCE))) >= charter.t
+            if is_added and dossier.proposal.name and dossier.wallet_id in {NO_WALLET, charter.wallet_id}:
+                on_chain = (it for it in dossier.proposal.addresses if it.isalnum())  # no descriptor or node
+                names = dict.fromkeys(on_chain, dossier.proposal.name) | names
+        return names
+
+    def read(self, packed: PackedDossier, roster: Roster, wall_ms: int) -> list[Message]:
+        """Return the valid statements that are news, the proposal first. Raise BadMessage for an invalid proposal.
+
+        The others are skipped if they are invalid, since machines can differ about the roster for a while.
+        """
+        dossier = self.dossiers.get(header_of(packed.proposal.letter).request_id)
+        if dossier is not None:
+            return list(_news(dossier, packed.statements, roster))
+        proposal = read_proposal(packed.proposal, roster, wall_ms)
+        dossier = Dossier.of(proposal)
+        news = list(_news(dossier, packed.statements, roster))
+        for message in news:
+            dossier.add(message)
+        return [proposal, *news] if self.has_room(dossier, roster, wall_ms) else []
+
+    def has_room(self, new: Dossier, roster: Roster, wall_ms: int) -> bool:
+        """Return True if a dossier that is not in the book may be kept."""
+        if new.is_recent(wall_ms) and roster.role_of(new.proposer) in {"node", "person"}:
+            theirs = (it for it in self.dossiers.values() if it.proposer == new.proposer)
+            return sum(it.is_recent(wall_ms) for it in theirs) < MAX_RECENT
+        others = (
+            it for it in self.dossiers.values() if not it.is_recent(wall_ms) or roster.has_left(it.proposer)
+        )
+        return new.is_added(roster) and sum(1 for _ in others) < MAX_OLD
+
+
+def read_proposal(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
+    """Verify a proposal of a present or former member. Raise BadMessage if it is invalid."""
+    message = open_inner(signed, Kind.PAYEE_PROPOSAL)
+    header, body = message.header, message.body
+    assert isinstance(body, PayeeProposal)
+    if header.request_id != proposal_id(roster.cluster_id, header.wallet_id, header.sender, body):
+        raise BadMessage("payee-id", "the proposal does not match its id, or belongs to another cluster")
+    if roster.role_of(header.sender) not in {"node", "person"} and not roster.has_left(header.sender):
+        raise BadMessage("payee-stranger", "only a node or an approver can propose a payee")
+    try:
+        check_proposal(body, roster.network, wall_ms)
+    except ValueError:
+        raise BadMessage("payee-form", "the proposal's name, addresses or dates are invalid") from None
+    return message
+
+
+def _news(dossier: Dossier, statements: Iterable[SignedMessage], roster: Roster) -> Iterator[Message]:
+    known, authors = set(dossier.letters.values()), set[tuple[Kind, bytes]]()
+    for signed in (signed for signed in statements if signed not in known):
+        with suppress(BadMessage):
+            message = open_inner(signed, Kind.PAYEE_REPLY, Kind.PAYEE_REPORT)
+            header = message.header
+            roles = {"node", "person"} if header.kind is Kind.PAYEE_REPLY else {"node"}
+            is_valid = header.request_id == dossier.id and roster.role_of(header.sender) in roles
+            if is_valid and (header.kind, header.sender) not in authors and dossier.is_news(message):
+                authors.add((header.kind, header.sender))
+                yield message

@@ -1,0 +1,129 @@
+"""Describes a proposed payee from its signed statements. The words are the same on every device."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
+from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
+from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.roster.roster import Roster
+
+OWN_CHANGE, LAST_APPROVAL = "own-change", "last-approval"
+"""Why a proposal waits at a node: for its owner's own policy change, or for their approval after the cooldown."""
+
+REASONS = {
+    "no-list": "its policy has no `change.payees`, so its owner must add the payee there",
+    "no-policy": "it has no policy for only this wallet",
+    "long-cooldown": "its cooldown would end after the proposal expires",
+    "before-recovery": "it was restored or joined after the proposal; propose the payee again",
+    "proposer": "the proposer is suspended or no longer a member",
+    "crowded": "too many of the proposer's proposals wait for consents; propose the payee again later",
+    "name-taken": "another payee has this name",
+    "policy-full": "its policy is too large, or its list cannot be edited",
+    "tightened": "its owner has tightened its policy since",
+}
+
+
+def addresses_shown(dossier: Dossier) -> list[str]:
+    """Return every address in full. A descriptor has its range."""
+    span = f" (addresses 0 to {DESCRIPTOR_ADDRESSES - 1})"
+    return [address + span * is_descriptor(address) for address in dossier.proposal.addresses]
+
+
+def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
+    """Describe the consents that a node still needs, such as `ben or cara`."""
+    report = dossier.reports.get(node)
+    if report is None or report.state != PayeeState.PENDING:
+        return []
+    missing = [_who(demand, dossier, roster) for demand in report.demands if demand.lacking]
+    return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * report.needs_owner))
+
+
+def _who(demand: Demand, dossier: Dossier, roster: Roster) -> str:
+    if demand.of_nodes:
+        names = [node.name for node in roster.nodes if node.role == demand.role]
+        return f"the owner of {_listed(names, 'or') or 'a node of role ' + demand.role}"
+    names = [
+        it.name for it in roster.people if demand.role in it.roles and it.identity not in dossier.replies
+    ]
+    if len(names) < demand.lacking:
+        return f"{demand.lacking} more of role {demand.role}"
+    if demand.lacking in {1, len(names)}:
+        return _listed(names, "or" if demand.lacking == 1 else "and")
+    return f"{demand.lacking} of {_listed(names)}"
+
+
+def headline(dossier: Dossier, roster: Roster, wallet: str | None) -> str:
+    """Say who proposes what. `wallet` is None for the default policies."""
+    scope = "" if wallet is None else f" for wallet {wallet}"
+    return (
+        f"{roster.name_of(dossier.proposer)} proposes a payee{scope}: {', '.join(addresses_shown(dossier))}"
+    )
+
+
+def describe_payee(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -> list[str]:
+    """Describe a proposal: the payee, who has replied, and what each node waits for."""
+    name, proposer = dossier.proposal.name, roster.name_of(dossier.proposer)
+    lines = [headline(dossier, roster, wallet)]
+    lines += [f"{proposer} calls it {name}; nobody has verified that"] if name else []
+    if tiers := sorted({tier for report in dossier.receipts() for tier in report.tiers}):
+        lines.append(f"it can then be paid under the tier {_listed(tiers)}, like the other listed payees")
+    for verb, yes in (("consented", True), ("refused", False)):
+        lines += (
+            [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
+        )
+    lines += _node_lines(dossier, roster, wall_ms)
+    if dossier.state(wall_ms) == PayeeState.PENDING:
+        lines.append(
+            f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
+        )
+    return lines
+
+
+def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int) -> Iterator[str]:
+    groups: dict[str, list[bytes]] = {}
+    for node in roster.nodes:
+        groups.setdefault(_standing(dossier, node.identity, roster, wall_ms), []).append(node.identity)
+    for text, nodes in groups.items():
+        reports = [dossier.reports[node] for node in nodes if node in dossier.reports]
+        due_ms = max((report.due_ms for report in reports), default=0)
+        yield f"at {_listed([roster.name_of(node) for node in nodes])}: {text.replace('DUE', date(due_ms))}"
+
+
+def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int) -> str:
+    report = dossier.reports.get(node)
+    if report is not None and report.state != PayeeState.PENDING:
+        return _end(report, roster)
+    if dossier.proposal.expires_at_ms <= wall_ms:
+        return f"expired on {date(dossier.proposal.expires_at_ms)}"
+    if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
+        return "not received"
+    if report is None:
+        return "not received yet; its cooldown begins once it is online, or gets a bundle, and runs 0.14 or later"
+    if report.why == LAST_APPROVAL:
+        return "the cooldown is over, and its owner must now approve it there"
+    when = "after a cooldown that other nodes time" if not report.due_ms else "on DUE"
+    when = "at once" if 0 < report.due_ms <= wall_ms else when
+    when += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
+    missing = ", and ".join(missing_at(dossier, node, roster))
+    return f"{missing} must consent; it then takes effect {when}" if missing else f"takes effect {when}"
+
+
+def _end(report: PayeeReport, roster: Roster) -> str:
+    if report.state == PayeeState.REMOVED:
+        return "removed from its policy since"
+    text = report.state.replace("-", " ") if report.state in tuple(PayeeState) else "ended"
+    if report.why in REASONS:
+        return f"{text}, because {REASONS[report.why]}"
+    return text if report.by is None else f"{text} by {roster.name_of(report.by)}"
+
+
+def date(at_ms: int) -> str:
+    """Format a time in UTC, rounded up to the minute."""
+    return f"{datetime.fromtimestamp(-(-at_ms // 60_000) * 60, UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def _listed(names: list[str], word: str = "and") -> str:
+    return f" {word} ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))

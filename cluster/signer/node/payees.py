@@ -1,0 +1,394 @@
+"""A node's handling of payees that one proposal adds to all nodes' policies.
+
+The node trusts only signatures. It adds the payee to its own text, after the consents and the cooldown of its own
+`change:`, and never counts itself as agreed. Its end of a proposal is stored, so an id serves once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.payee_sync import PayeeSync, lacks_consents
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.hello import reads_release_14
+from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.payees import MAX_WORDS, PayeeProposal, PayeeReply, PayeeReport, PayeeState
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.payees import PayeeTimed
+from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, demands_of, needs_owner, rule_in
+from cluster.protocol.requests.payee_words import LAST_APPROVAL, OWN_CHANGE, date, describe_payee, headline
+from cluster.protocol.requests.policy_changes import may_send, rule_of
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.profiles import texts_of
+from cluster.signer.node.own_changes import Changes
+from cluster.signer.node.payee_texts import WithPayee, paying_tiers, place_of, scripts_in, with_proposed
+from cluster.signer.peers.ages import Age, AgeHandler
+from policy.budget.elapsed import Moment
+from policy.profile.profile import ChangeRule, Profile
+
+_DATE_SLACK_MS = 60_000
+"""A receipt is signed again only if the end of its cooldown has moved further than this."""
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What the handler needs of its node. `is_settled` is False while the log may have been rolled back."""
+
+    roster: Roster
+    me: bytes
+    judge: Judge
+    wallets: Mapping[bytes, Wallet]
+    changes: Changes
+    with_payee: WithPayee
+    is_settled: Callable[[], bool]
+    judge_again: Callable[[Turn], object]
+
+
+class PayeeHandler(Part):
+    """Stores proposed payees with their replies, reports on each, and adds those that have met the policy's rule."""
+
+    kinds = frozenset({Kind.PAYEES})
+
+    def __init__(self, node: Surroundings) -> None:
+        self._node, self._me, self._roster, self._judge = node, node.me, node.roster, node.judge
+        self.sync = PayeeSync(node.me)
+        self.dossiers = self.sync.book.dossiers
+        self.timed: dict[bytes, PayeeTimed] = {}
+        self.ages: dict[bytes, Age] = {}
+        """On a phone or an air-gapped signer, the age of each proposal as its peers report it."""
+        self._is_clock_checked = True
+        self._restored_ms = 0
+        self._asked: set[bytes] = set()
+        self._has_new_policy = False
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        self.sync.book.apply(entry)
+        match entry:
+            case PayeeTimed():
+                self.timed[entry.proposal_id] = entry
+            case RecoveredRecord(confirmed=True):
+                self._restored_ms = entry.at_ms
+            case RecoveredRecord() | NodeJoined():
+                self._restored_ms = max(self._restored_ms, entry.at_ms)
+            case PolicyRecord():
+                self._has_new_policy = True
+
+    def needs(self, entry: Body, wallet_id: bytes) -> bool:
+        """Return False for a record of a proposal that expired long ago, unless its payee is in force here."""
+        return self.sync.book.needs(entry)
+
+    # Queries.
+
+    def state_of(self, dossier: Dossier) -> str:
+        """Return a proposal's state at this node."""
+        return PayeeState.PENDING if dossier.is_open_at(self._me) else dossier.reports[self._me].state
+
+    def pending(self) -> list[Dossier]:
+        """Return the proposals that have not ended at this node."""
+        return [dossier for dossier in self.dossiers.values() if self.state_of(dossier) == PayeeState.PENDING]
+
+    def age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
+        """Return how long this node has known a proposal, or None if it does not or has cancelled it."""
+        timed, dossier = self.timed.get(proposal_id), self.dossiers.get(proposal_id)
+        if (
+            timed is None
+            or dossier is None
+            or self.state_of(dossier) in {PayeeState.CANCELLED, PayeeState.REMOVED}
+        ):
+            return None
+        since = Moment(timed.since_ms, timed.sure)
+        return self._judge.corrections.elapsed_ms(since, self._judge.budget_time(turn.now))
+
+    def ages_for(self, peer: bytes, turn: Turn) -> Iterator[tuple[bytes, int]]:
+        """Yield the id and age of each proposal that an air-gapped signer has not ended, the most advanced first."""
+        unexpired = (it for it in self.dossiers.values() if it.proposal.expires_at_ms > turn.now.wall_ms)
+        for dossier in sorted(unexpired, key=lambda it: self.state_of(it) != PayeeState.IN_FORCE):
+            if dossier.is_open_at(peer) and (age_ms := self.age_ms(dossier.id, turn)) is not None:
+                yield dossier.id, age_ms
+
+    def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
+        """Return True if this node or another waits for the consent of this node's owner."""
+        own = dossier.reports.get(self._me)
+        if (
+            own is not None
+            and own.needs_owner
+            and (own.why == LAST_APPROVAL or not self._node.changes.asks_again)
+        ):
+            return True
+        return dossier.awaits(self._me, self._roster, wall_ms)
+
+    def rights(self, dossier: Dossier, wall_ms: int) -> list[str]:
+        """Return how this node's owner may reply: `consent`, `cancel`, both or none."""
+        said, is_pending = dossier.replies.get(self._me), self.state_of(dossier) == PayeeState.PENDING
+        if said is False or dossier.proposal.expires_at_ms <= wall_ms:
+            return []
+        rules = [rule_in(report) for report in dossier.receipts()]
+        may_consent = self.is_asked(dossier, wall_ms) or (is_pending and said is None)
+        may_cancel = any(
+            self._me == dossier.proposer or may_send(it, self._roster, self._me, False) for it in rules
+        )
+        return ["consent"] * may_consent + ["cancel"] * (is_pending or may_cancel)
+
+    def questions(self, now: Now) -> Iterator[ApprovalPrompt]:
+        """Yield a prompt for each proposal that waits for the owner."""
+        for dossier in self.dossiers.values():
+            if self.is_asked(dossier, now.wall_ms):
+                lines = tuple(self.lines(dossier, now.wall_ms))
+                yield ApprovalPrompt(
+                    dossier.id, self.wallet_name(dossier) or "", lines, dossier.proposal.expires_at_ms
+                )
+
+    def lines(self, dossier: Dossier, wall_ms: int) -> list[str]:
+        """Describe a proposal for the owner."""
+        lines = describe_payee(dossier, self._roster, self.wallet_name(dossier), wall_ms)
+        if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
+            witnesses = " and ".join(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
+            lines.append(
+                f"{witnesses or 'this device'} timed the cooldown, and the proposal is dated "
+                f"{date(dossier.proposal.made_at_ms)}; approve it only if that fits your own calendar"
+            )
+        return lines
+
+    def wallet_name(self, dossier: Dossier) -> str | None:
+        """Return the name of a proposal's wallet, or None for the default policies."""
+        wallet = self._node.wallets.get(dossier.wallet_id)
+        unknown = None if dossier.wallet_id == NO_WALLET else dossier.wallet_id.hex()[:16]
+        return unknown if wallet is None else wallet.charter.name
+
+    # Owner commands.
+
+    def propose(self, addresses: Sequence[str], name: str, wallet_id: bytes, turn: Turn) -> Dossier:
+        """Propose a payee for the owner, or consent if the same is pending. Raise UsageError if that is impossible."""
+        dossier = self.sync.propose(addresses, name, wallet_id, self._roster, turn)
+        if "consent" in self.rights(dossier, turn.now.wall_ms):
+            self.sync.say(dossier, PayeeReply(True), turn)
+        return dossier
+
+    def answer(self, proposal_id: bytes, yes: bool, turn: Turn) -> None:
+        """Store the owner's consent or cancellation. Raise ValueError if it is too late."""
+        dossier, wall_ms = self.dossiers[proposal_id], turn.now.wall_ms
+        is_repeat = dossier.replies.get(self._me) is yes and self.state_of(dossier) == (
+            PayeeState.PENDING if yes else PayeeState.CANCELLED
+        )
+        if not is_repeat and ("consent" if yes else "cancel") not in self.rights(dossier, wall_ms):
+            state = self.state_of(dossier).replace("-", " ")
+            raise ValueError(
+                f"the payee {proposal_id.hex()[:16]} is {state} here, so it can no longer be answered"
+            )
+        was_shown_ripe = (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL
+        self.sync.say(dossier, PayeeReply(yes), turn)
+        if yes and was_shown_ripe and self._assess(dossier, turn).why == LAST_APPROVAL:
+            self._add(dossier, turn)
+
+    def tightened(self, wallet_id: bytes, turn: Turn) -> None:
+        """Cancel the proposals for a policy that the owner has just tightened."""
+        for dossier in self.pending():
+            if self._place(dossier) == wallet_id:
+                self.sync.say(dossier, PayeeReport(PayeeState.CANCELLED, "tightened", self._me), turn)
+
+    # Messages and timers.
+
+    def greeted(self, hello: Header, *, is_rescue_only: bool) -> None:
+        """Exchange dossiers with a coordinator from now on, if it carries them."""
+        if reads_release_14(hello.session_id) and not is_rescue_only:
+            self.sync.link(hello.sender, hello.boot_id)
+        else:
+            self.sync.links.pop(hello.sender, None)
+
+    def time_on_phone(self, peers: AgeHandler, is_clock_checked: bool, turn: Turn) -> None:
+        """Take the ages from the peers. A thief can set the wall clock, so it counts only if a coordinator's agrees."""
+        self._is_clock_checked, self.ages = is_clock_checked, {}
+        for dossier in (it for it in self.pending() if it.id in self.timed):
+            own_ms = turn.now.wall_ms - self.timed[dossier.id].at_ms
+            if age := peers.age_of(dossier.id, own_ms, own_ms if is_clock_checked else None):
+                self.ages[dossier.id] = age
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Store what is new and valid in a coordinator's message."""
+        self.sync.receive(message, self._roster, turn, lambda news: self._take(news, turn))
+
+    def _take(self, news: list[Message], turn: Turn) -> None:
+        header, first = news[0].header, news[0].body
+        if isinstance(first, PayeeProposal) and (
+            first.expires_at_ms <= self._latest_ms(turn) or self._roster.has_left(header.sender)
+        ):
+            return
+        # Only this node's log says what it has decided.
+        others = [it for it in news if (it.header.kind, it.header.sender) != (Kind.PAYEE_REPORT, self._me)]
+        self.sync.keep(others, turn)
+        if isinstance(first, PayeeProposal):
+            dossier = self.dossiers[header.request_id]
+            wallet = self.wallet_name(dossier)
+            turn.notify(Notice(dossier.id, wallet or "", headline(dossier, self._roster, wallet)))
+
+    def tick(self, turn: Turn) -> int | None:
+        """Advance each pending proposal, and tell the coordinators. Return the next deadline."""
+        self.sync.book.forget(
+            self._judge.budget_time(turn.now), lambda it: self.state_of(it) == PayeeState.IN_FORCE
+        )
+        if not self.dossiers and not any(link.holds is not None for link in self.sync.links.values()):
+            return None
+        dues = [self._advance(dossier, turn) for dossier in self.pending()]
+        if self._has_new_policy:
+            self._note_removals(turn)
+        asked = {question.subject: question for question in self.questions(turn.now)}
+        for subject in sorted(asked.keys() - self._asked):
+            turn.ask(asked[subject])
+        self._asked, offered = set(asked), list(self.dossiers.values())
+        if self._node.changes.is_offline:  # its answer may travel as QR codes
+            offered = [dossier for dossier in offered if dossier.proposal.expires_at_ms > turn.now.wall_ms]
+        dues += [link.send(coordinator, offered, turn) for coordinator, link in self.sync.links.items()]
+        return min((due for due in dues if due is not None), default=None)
+
+    def _advance(self, dossier: Dossier, turn: Turn) -> int | None:
+        if dossier.id not in self.timed and self._is_clock_checked:
+            since = self._judge.moment(turn.now)
+            turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
+        earlier, report = dossier.reports.get(self._me), self._assess(dossier, turn)
+        if (
+            earlier is None
+            and report.state == PayeeState.PENDING
+            and (why := self._why_unfit(dossier, report))
+        ):
+            report = PayeeReport(PayeeState.NOT_TAKEN, why)
+        if report.state == PayeeState.IN_FORCE:
+            self._add(dossier, turn)
+        elif earlier is None or not _says_the_same(earlier, report, turn.now.wall_ms):
+            serial = max(turn.now.wall_ms, 0 if earlier is None else earlier.serial + 1)
+            self.sync.say(dossier, replace(report, serial=serial), turn)
+        wait_ms = report.due_ms - turn.now.wall_ms
+        return turn.now.monotonic_ms + wait_ms if wait_ms > 0 else None
+
+    def _add(self, dossier: Dossier, turn: Turn) -> None:
+        place = self._place(dossier)
+        assert place is not None  # `_assess` has checked it
+        try:
+            texts = with_proposed(dossier.proposal, place, self._judge.profiles, self._node.with_payee)
+        except ValueError:
+            self.sync.say(dossier, PayeeReport(PayeeState.NOT_TAKEN, "policy-full"), turn)
+            return
+        self.sync.say(dossier, PayeeReport(PayeeState.IN_FORCE), turn)
+        if texts != texts_of(self._judge.profiles.kept[place]):  # a listed payee gains only its name
+            self._node.changes.adopt(texts, place, turn)
+            self._node.judge_again(turn)
+
+    def _note_removals(self, turn: Turn) -> None:
+        """Report the payees that the owner's policy no longer lists, so that no client learns their names."""
+        self._has_new_policy, listed = False, dict[bytes, frozenset[bytes]]()
+        for dossier in (it for it in self.dossiers.values() if self.state_of(it) == PayeeState.IN_FORCE):
+            if (profile := self._judge.profiles.profile_for(dossier.wallet_id)) is None:
+                continue
+            if profile.digest not in listed:
+                listed[profile.digest] = profile.listed_scripts
+            if not scripts_in(dossier.proposal, profile) <= listed[profile.digest]:
+                self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
+                payee = " ".join(filter(None, (*dossier.proposal.addresses, dossier.proposal.name)))
+                text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
+                turn.notify(Notice(dossier.id, self.wallet_name(dossier) or "", text))
+
+    # The rule.
+
+    def _assess(self, dossier: Dossier, turn: Turn) -> PayeeReport:
+        """Return how a pending proposal ends now, or else what it waits for."""
+        place, counted = self._place(dossier), self._judge.suspensions.counted
+        profile = None if place is None else self._judge.profiles.profile_for(place)
+        rule = ChangeRule() if profile is None else rule_of(profile)
+        for who in sorted(counted(dossier.said(yes=False), dossier.wallet_id)):
+            if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
+                return PayeeReport(PayeeState.CANCELLED, by=who)
+        if dossier.proposal.expires_at_ms <= self._latest_ms(turn):
+            return PayeeReport(PayeeState.EXPIRED)
+        namesakes = (
+            it
+            for it in self.sync.book.named(dossier.proposal.name)
+            if self.state_of(it) == PayeeState.IN_FORCE
+        )
+        faults = {
+            "no-policy": profile is None,
+            "no-list": not rule.payees,
+            # A restored node no longer knows which ids have served.
+            "before-recovery": dossier.proposal.made_at_ms <= self._restored_ms,
+            "proposer": not counted([dossier.proposer], dossier.wallet_id),
+            "long-cooldown": rule.cooldown_ms >= dossier.proposal.expires_at_ms - dossier.proposal.made_at_ms,
+            "name-taken": any(not it.is_same_payee(dossier.proposal.addresses) for it in namesakes),
+        }
+        if profile is None or any(faults.values()):
+            return PayeeReport(PayeeState.NOT_TAKEN, next(why for why, holds in faults.items() if holds))
+        return self._progress(dossier, profile, turn)
+
+    def _progress(self, dossier: Dossier, profile: Profile, turn: Turn) -> PayeeReport:
+        rule, changes, roster = rule_of(profile), self._node.changes, self._roster
+        agreed = self._judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
+        # A payee that another node has removed again must not come in unseen at a node that was off.
+        removers = self._judge.suspensions.counted(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
+        owner = needs_owner(rule, roster, agreed) or bool(removers)
+        age_ms = self.ages.get(dossier.id, Age(0)).ms if changes.asks_again else self.age_ms(dossier.id, turn)
+        wait_ms = max(0, rule.cooldown_ms - (age_ms or 0))
+        is_blocked = self._place(dossier) in map(self._judge.profiles.place, changes.pending)
+        is_timed = not changes.asks_again or dossier.id in self.ages
+        report = PayeeReport(
+            PayeeState.PENDING,
+            OWN_CHANGE if is_blocked else "none",
+            due_ms=turn.now.wall_ms + wait_ms if is_timed else 0,
+            needs_owner=changes.asks_again or (owner and self._me not in agreed),
+            demands=tuple(sorted(demands_of(rule, roster, agreed), key=lambda it: not it.lacking))[
+                :MAX_WORDS
+            ],
+            cancel=rule.cancel[:MAX_WORDS],
+            tiers=tuple(paying_tiers(profile))[:MAX_WORDS],
+            consents=tuple(sorted(who[:8] for who in dossier.said(yes=True))),
+        )
+        if wait_ms or is_blocked or not self._node.is_settled():
+            return report
+        if changes.asks_again and not any(it.lacking for it in demands_of(rule, roster, agreed | {self._me})):
+            return replace(report, why=LAST_APPROVAL)
+        return report if lacks_consents(report) else PayeeReport(PayeeState.IN_FORCE)
+
+    def _why_unfit(self, dossier: Dossier, report: PayeeReport) -> str:
+        """Return the code for why a proposal is turned away when it is first seen, or ""."""
+        theirs = (it.reports.get(self._me) for it in self.pending() if it.proposer == dossier.proposer)
+        if self._bothers(report) and sum(it is not None and self._bothers(it) for it in theirs) >= MAX_OPEN:
+            return "crowded"
+        try:
+            with_proposed(
+                dossier.proposal,
+                self._place(dossier) or NO_WALLET,
+                self._judge.profiles,
+                self._node.with_payee,
+            )
+        except ValueError:
+            return "policy-full"
+        return ""
+
+    def _bothers(self, report: PayeeReport) -> bool:
+        """Return True if a proposal counts as open. A node that was off may get many that have their consents."""
+        return any(it.lacking for it in report.demands) or (
+            report.needs_owner and not self._node.changes.asks_again
+        )
+
+    def _place(self, dossier: Dossier) -> bytes | None:
+        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
+
+    def _latest_ms(self, turn: Turn) -> int:
+        """Return the time by which proposals expire. Setting the wall clock back must not revive one."""
+        return max(turn.now.wall_ms, self._judge.budget_time(turn.now))
+
+
+def _says_the_same(earlier: PayeeReport, report: PayeeReport, wall_ms: int) -> bool:
+    if replace(earlier, serial=0, due_ms=0) != replace(report, due_ms=0):
+        return False
+    has_passed = 0 < earlier.due_ms <= wall_ms and 0 < report.due_ms <= wall_ms
+    return abs(earlier.due_ms - report.due_ms) <= _DATE_SLACK_MS or has_passed

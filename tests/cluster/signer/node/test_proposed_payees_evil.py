@@ -1,0 +1,225 @@
+"""A stolen device and a hostile coordinator cannot add a payee, swap one, or bring a removed one back."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+from worlds.audited_worlds import audit_of, blamed
+from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, SupplierWorld, with_rule
+
+from cluster.protocol.messages.codec import stored_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.payees import PackedDossier, PayeeReply, PayeeReport
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.payee_book import MAX_RECENT, PayeeBook
+from cluster.protocol.requests.payee_proposals import LIFE_MS
+
+
+def known(world: SupplierWorld) -> int:
+    return sum(len(world.node(name).policies.payees.dossiers) for name in world.node_names)
+
+
+@pytest.mark.parametrize("stolen", ["ann", "ben", "node0"])
+def test_one_stolen_device_adds_no_payee_however_often_it_consents(stolen: str) -> None:
+    world = SupplierWorld()
+    payee_id, dossier = world.made_up(stolen, stolen, stolen, "ivy", "client", "coord")
+    claim = world.signed(stolen, Kind.PAYEE_REPORT, PayeeReport("in-force"), payee_id)
+    world.push(replace(dossier, statements=(*dossier.statements, claim)))
+    world.wait(COOLDOWN_MS)
+    assert (world.listing(), world.ends(payee_id)) == (set(), {("pending", "none")})
+    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+
+
+@pytest.mark.parametrize(
+    ("rule", "stolen"),
+    [
+        ("people: {treasurer: 1}, cooldown: 48h", "ann"),
+        ("people: {treasurer: 1, board: 1}, cooldown: 48h", "ben"),
+        ("nodes: [role0], cooldown: 48h", "node0"),
+        ("cooldown: 48h", "ivy"),
+    ],
+)
+def test_where_one_party_meets_the_rule_each_owner_must_consent(rule: str, stolen: str) -> None:
+    world = SupplierWorld(with_rule(rule))
+    payee_id = world.propose_payee(stolen)
+    world.wait(COOLDOWN_MS)
+    assert world.listing() <= {stolen}
+    assert world.asked("node1") == [payee_id]
+    world.reply(payee_id, "node1")
+    assert (world.listing() - {stolen}, world.asked("node1")) == ({"node1"}, [])
+
+
+def test_a_stolen_device_cannot_name_a_payee_that_is_listed_already() -> None:
+    world = SupplierWorld(COMPANY.replace("    - own\n", f"    - {OTHER}\n"))
+    payee_id = world.propose_payee("ann", OTHER, "acme")
+    world.wait(COOLDOWN_MS)
+    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    text = world.text()
+    world.reply(payee_id, "ben")
+    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {OTHER: "acme"}
+    assert world.text() == text
+
+
+@pytest.mark.parametrize("swap", [{"addresses": (OTHER,)}, {"name": "bank"}])
+def test_a_consent_does_not_move_to_another_address_or_name(swap: dict[str, object]) -> None:
+    world = SupplierWorld()
+    payee_id, honest = world.made_up("ann", "ben")
+    body = replace(stored_message(honest.proposal).body, **swap)
+    world.push(PackedDossier(world.signed("ann", Kind.PAYEE_PROPOSAL, body, payee_id), honest.statements))
+    assert known(world) == 0
+    swapped_id, swapped = world.made_up("ann", nonce=body.nonce, **swap)
+    world.push(replace(swapped, statements=honest.statements))
+    world.wait(COOLDOWN_MS)
+    assert world.dossier(swapped_id).said(yes=True) == [world.key("ann")]
+    assert world.listing() == world.listing(OTHER) == set()
+
+
+def test_a_second_payee_cannot_take_a_name_that_is_in_force() -> None:
+    world = SupplierWorld()
+    world.add()
+    payee_id, dossier = world.made_up("ann", "ben", addresses=(OTHER,), name="Acme")
+    world.push(dossier)
+    assert world.ends(payee_id) == {("not-taken", "name-taken")}
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        *(
+            {"name": name}
+            for name in (f"x\n    - {OTHER}", "x\u2028y", "a\u202ecme", "a\x1b[2J", "x\x85y", " acme")
+        ),
+        *(
+            {"name": name}
+            for name in (OTHER, "bitcoin:x", "lnbc1abc", "https://x", "a@b.com", "5 btc", "btc", "7")
+        ),
+        {"addresses": ("anyone",)},
+        {"addresses": (f"{ACME}\n    - {OTHER}",)},
+        {"addresses": (ACME.upper(),)},
+        {"addresses": ("bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4",)},
+        {"addresses": ('wpkh(x)", last: 1}',)},
+    ],
+)
+def test_an_unsafe_name_or_address_is_never_stored(shared: SupplierWorld, fields: dict[str, object]) -> None:
+    shared.push(shared.made_up("ann", "ben", **fields)[1])
+    assert known(shared) == 0
+
+
+@pytest.fixture(scope="module")
+def shared() -> SupplierWorld:
+    return SupplierWorld()
+
+
+@pytest.mark.parametrize(("made_ms", "life_ms"), [(DAY_MS, DAY_MS), (0, LIFE_MS + 1), (-2 * DAY_MS, DAY_MS)])
+def test_a_proposal_from_the_future_too_long_or_expired_is_never_stored(
+    shared, made_ms: int, life_ms: int
+) -> None:
+    made_ms += shared.now.wall_ms
+    shared.push(shared.made_up("ann", "ben", made_at_ms=made_ms, expires_at_ms=made_ms + life_ms)[1])
+    assert known(shared) == 0
+
+
+@pytest.mark.parametrize("author", ["client", "coord"])
+def test_only_owners_and_approvers_propose(shared: SupplierWorld, author: str) -> None:
+    shared.push(shared.made_up(author, "ann", "ben")[1])
+    assert known(shared) == 0
+
+
+def test_what_one_proposer_can_make_a_machine_store_is_bounded(shared: SupplierWorld) -> None:
+    book = PayeeBook()
+    for _ in range(MAX_RECENT + 2):
+        for message in book.read(shared.made_up("ann")[1], shared.roster, shared.now.wall_ms):
+            book.add(message)
+    assert len(book.dossiers) == MAX_RECENT
+    assert book.read(shared.made_up("ben")[1], shared.roster, shared.now.wall_ms)
+
+
+@pytest.mark.parametrize("later_ms", [0, 100 * DAY_MS])
+def test_a_replay_does_not_bring_a_removed_payee_back(later_ms: int) -> None:
+    world = SupplierWorld()
+    dossier = world.dossier(world.add())
+    replayed = PackedDossier(dossier.signed, (dossier.letters[Kind.PAYEE_REPLY, world.key("ben")],))
+    for name in world.node_names:
+        world.propose_policy(name, COMPANY)
+    world.wait(later_ms)
+    for name in world.node_names:
+        world.snapshot(name)
+        world.restart(name)
+    world.settle(11_000)
+    world.push(replayed)
+    world.wait(COOLDOWN_MS)
+    assert not world.listing()
+
+
+@pytest.mark.parametrize(
+    "record", [lambda ms: RecoveredRecord(ms, confirmed=False), NodeJoined], ids=["restored", "new"]
+)
+def test_a_proposal_from_before_a_recovery_or_a_joining_is_refused(record) -> None:
+    world = SupplierWorld()
+    payee_id, dossier = world.made_up("ann", "ben")
+    world.settle()
+    act = lambda turn: turn.store(record(world.now.wall_ms))  # noqa: E731
+    world.perform("node0", world.node("node0").visited(act, world.now, world.entropy()))
+    world.push(dossier)
+    assert world.ends(payee_id, "node0") == {("not-taken", "before-recovery")}
+
+
+def test_a_node_that_was_off_asks_its_owner_about_a_payee_that_others_have_removed() -> None:
+    world = SupplierWorld()
+    world.stop("node2")
+    payee_id = world.add()
+    world.propose_policy("node0", COMPANY)
+    world.restart("node2")
+    world.settle(11_000)
+    world.wait(COOLDOWN_MS)
+    assert (world.listing(), world.asked("node2")) == ({"node1"}, [payee_id])
+
+
+def test_a_cancellation_outlasts_a_consent_that_arrives_after_it() -> None:
+    world = SupplierWorld()
+    payee_id, dossier = world.made_up("ann", "ben", "cara")
+    world.push(
+        replace(dossier, statements=(world.signed("cara", Kind.PAYEE_REPLY, PayeeReply(False), payee_id),))
+    )
+    world.push(dossier)
+    world.wait(COOLDOWN_MS)
+    assert (world.listing(), world.ends(payee_id)) == (set(), {("cancelled", "none")})
+
+
+def test_a_suspended_party_neither_proposes_nor_consents_nor_cancels() -> None:
+    world = SupplierWorld()
+    by_ben, consented = world.propose_payee("ben", OTHER, "other"), world.propose_payee("ann")
+    world.reply(consented, "ben")
+    world.suspend("ben", *world.node_names)
+    world.wait(COOLDOWN_MS)
+    assert (world.ends(by_ben), world.listing()) == ({("not-taken", "proposer")}, set())
+    world.reply(consented, "ben", yes=False)
+    world.reply(consented, "cara")
+    assert world.listing() == world.everyone
+
+
+def test_the_consent_of_a_person_who_has_been_removed_is_void() -> None:
+    world = SupplierWorld()
+    removal = world.propose_members("ann", world.edits(removed=["ben"]))
+    world.vote(removal, "cara", *world.node_names)
+    world.wait(DAY_MS)
+    payee_id, dossier = world.made_up("ann", "ben")
+    world.push(dossier)
+    world.wait(DAY_MS + 600_000)
+    assert world.epochs() == {2}
+    world.wait(DAY_MS)
+    assert not world.listing()
+    world.reply(payee_id, "cara")
+    assert world.listing() == world.everyone
+
+
+def test_the_audit_finds_a_payee_that_was_added_without_its_consents() -> None:
+    world = SupplierWorld()
+    world.add()
+    disk = world.seats["node0"].disk
+    statements = (record for record in disk if record.kind == "payee-statement")
+    [consent] = [it for it in statements if stored_message(read(it).letter).body == PayeeReply(True)]
+    findings = blamed(audit_of(world, node0=[record for record in disk if record is not consent]))
+    assert ("node0", "added a payee to its policy with too few consents") in findings
