@@ -201,6 +201,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         **_VERDICT,
         "reach": "Whether the coordinator can reach the node, such as `online`.",
         "approver": "True if this is a person's answer, and `node` is their name.",
+        "waits_for": "What must still happen for this node to sign, for people; absent if others can do without it.",
     },
     "Origin": {"": "Where a payment was started. `chain` is a spend that was found in a block."},
     "Outcome": {
@@ -224,7 +225,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "": "A payment.",
         **_PAYMENT,
         "kind": "What the payment is for.",
-        "explanation": "Why it was stopped or is still queued, for people; otherwise empty.",
+        "explanation": "Why it was stopped or is still queued, or who must still act, for people; otherwise empty.",
         "confirmations": "The confirmations of the transaction that paid.",
         "summary": "The payees and the amount, for people.",
         "outputs": "The payees.",

@@ -23,7 +23,7 @@ from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.report_codes import wait_in
+from cluster.protocol.requests.report_codes import delay_end_in, wait_in
 from cluster.protocol.requests.subject import Subject
 
 __all__ = [
@@ -130,18 +130,19 @@ def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
     return is_short or verdicts.signers_awaited() is not None
 
 
-def _asking_codes(view: SigningView) -> Iterable[str]:
+def _asking_codes(view: SigningView) -> list[str]:
     verdicts = (node.verdict for node in view.nodes.values() if node.verdict is not None)
-    return (code for verdict in verdicts if verdict.decision is Decision.ASK for code in verdict.codes)
+    holding = (verdict for verdict in verdicts if verdict.decision in (Decision.ASK, Decision.WAIT))
+    return [code for verdict in holding for code in verdict.codes]
 
 
-def needs_a_week(payment: Payment, attempt: Attempt, codes: Iterable[str]) -> bool:
-    """Return True if verdicts with these codes wait for particular signers, and the attempt has the usual deadline.
+def needs_a_week(payment: Payment, attempt: Attempt, codes: Collection[str]) -> bool:
+    """Return True if verdicts with these codes wait for a delay or some signers, and the attempt has the usual deadline.
 
     An approval expires with its request, so people should be shown only the request that outlives the wait.
     """
     can_extend = _may_extend(payment, attempt) and not (attempt.is_delayed or attempt.record.offline)
-    return can_extend and wait_in(codes) is not None
+    return can_extend and (wait_in(codes) is not None or delay_end_in(codes) is not None)
 
 
 def _may_extend(payment: Payment, attempt: Attempt) -> bool:

@@ -24,7 +24,7 @@ from assent._client.payments.wording import (
     node_text,
     shown_txid,
 )
-from assent._client.signing.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from assent._client.state import SyncedWallet
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.messages.tails import FRONT_END
@@ -106,7 +106,7 @@ class PaymentInfo(Struct, frozen=True):
     """A payment and its status.
 
     Attributes:
-        reason: why the payment was stopped, or None. `explanation` says the same in words.
+        reason: why the payment was stopped, or None. `explanation` says the same in words, or who must act.
         final: the result can no longer change. A stopped payment that is not final can still be mined.
         txid: the transaction that paid, or else the one most likely to.
         label: set by `assent label` at any time. Unlike `note`, it is not sent to the approvers.
@@ -201,6 +201,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         explanation = "it can still be mined instead of its cancellation"
     elif state.needs_intent(payment):
         explanation = NEEDS_INTENT
+    elif unsigned is not None and request is not None:
+        explanation = awaited_text(unsigned.verdicts) or explanation
     retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
     return PaymentInfo(
         id=record.id.hex(),

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import datetime
-
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
+from assent._client.signing.events import date_of
+from assent._client.signing.verdicts import awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from policy.explaining.prose_words import counted
@@ -118,7 +118,8 @@ def explain_channel(channel: ByChannel, stop: StopRecord | None) -> str:
             channel.trouble
             or "it is sent to the channels' host once that answers and its token may request more"
         )
-    return channel.trouble or _PROGRESS.get(channel.progress, "the nodes have not approved it yet")
+    awaited = awaited_text(channel.verdicts) if channel.progress == UNDECIDED else ""
+    return channel.trouble or awaited or _PROGRESS.get(channel.progress, "the nodes have not approved it yet")
 
 
 def msats(amount_msat: int) -> str:
@@ -140,8 +141,3 @@ def explain_stage(payment: Payment, stage: InvoiceStage | None) -> str:
 def shown_txid(txid: bytes) -> str:
     """Return a txid as block explorers show it."""
     return txid[::-1].hex()
-
-
-def date_of(time_ms: int) -> str:
-    """Return a Unix time as a local date and time."""
-    return f"{datetime.fromtimestamp(time_ms // 1000).astimezone():%Y-%m-%d %H:%M}"
