@@ -13,7 +13,8 @@ from cluster.errors import PeerError
 from cluster.io.settings.payees import with_payee
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
-from cluster.signer.node.payees import PayeeHandler, Surroundings
+from cluster.signer.node.payee_rule import Surroundings
+from cluster.signer.node.payees import PayeeHandler
 
 __all__ = ["PAYEES"]
 

@@ -10,8 +10,11 @@ from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.roster.roster import Roster
 
-OWN_CHANGE, LAST_APPROVAL = "own-change", "last-approval"
-"""Why a proposal waits at a node: for its owner's own policy change, or for their approval after the cooldown."""
+OWN_CHANGE = "own-change"
+"""The code of a receipt if the proposal waits for the end of the owner's own policy change."""
+
+ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
+"""The codes of a phone or air-gapped signer that will ask its owner after the cooldown, and that does so now."""
 
 REASONS = {
     "no-list": "its policy has no `change.payees`, so its owner must add the payee there",
@@ -38,7 +41,8 @@ def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
     if report is None or report.state != PayeeState.PENDING:
         return []
     missing = [_who(demand, dossier, roster) for demand in report.demands if demand.lacking]
-    return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * report.needs_owner))
+    needs_owner_now = report.needs_owner and report.why != ASKS_LATER
+    return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * needs_owner_now))
 
 
 def _who(demand: Demand, dossier: Dossier, roster: Roster) -> str:
@@ -83,16 +87,17 @@ def describe_payee(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms
 
 
 def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int) -> Iterator[str]:
+    """Yield a line for each group of nodes that stand alike. It has the latest of their dates."""
     groups: dict[str, list[bytes]] = {}
     for node in roster.nodes:
         groups.setdefault(_standing(dossier, node.identity, roster, wall_ms), []).append(node.identity)
-    for text, nodes in groups.items():
-        reports = [dossier.reports[node] for node in nodes if node in dossier.reports]
-        due_ms = max((report.due_ms for report in reports), default=0)
-        yield f"at {_listed([roster.name_of(node) for node in nodes])}: {text.replace('DUE', date(due_ms))}"
+    for nodes in groups.values():
+        latest = max(nodes, key=lambda node: dossier.reports[node].due_ms if node in dossier.reports else 0)
+        text = _standing(dossier, latest, roster, wall_ms, with_date=True)
+        yield f"at {_listed([roster.name_of(node) for node in nodes])}: {text}"
 
 
-def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int) -> str:
+def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, *, with_date: bool = False) -> str:
     report = dossier.reports.get(node)
     if report is not None and report.state != PayeeState.PENDING:
         return _end(report, roster)
@@ -104,11 +109,12 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int) -> st
         return "not received yet; its cooldown begins once it is online, or gets a bundle, and runs 0.14 or later"
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
-    when = "after a cooldown that other nodes time" if not report.due_ms else "on DUE"
+    when = f"on {date(report.due_ms) * with_date}" if report.due_ms else "after its cooldown"
     when = "at once" if 0 < report.due_ms <= wall_ms else when
-    when += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
+    act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
+    act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
     missing = ", and ".join(missing_at(dossier, node, roster))
-    return f"{missing} must consent; it then takes effect {when}" if missing else f"takes effect {when}"
+    return f"{missing} must consent; then {act}" if missing else act
 
 
 def _end(report: PayeeReport, roster: Roster) -> str:

@@ -1,116 +1,58 @@
 """A node's handling of payees that one proposal adds to all nodes' policies.
 
-The node trusts only signatures. It adds the payee to its own text, after the consents and the cooldown of its own
-`change:`, and never counts itself as agreed. Its end of a proposal is stored, so an id serves once.
+The node trusts only signatures, and adds the payee to its own text once `PayeeRule` allows it. Its end of a proposal
+is stored, so an id serves once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.payee_sync import PayeeSync, lacks_consents
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.hello import reads_release_14
 from cluster.protocol.messages.kinds import Header, Kind
-from cluster.protocol.messages.payees import MAX_WORDS, PayeeProposal, PayeeReply, PayeeReport, PayeeState
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeReport, PayeeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeTimed
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, demands_of, needs_owner, rule_in
-from cluster.protocol.requests.payee_words import LAST_APPROVAL, OWN_CHANGE, date, describe_payee, headline
-from cluster.protocol.requests.policy_changes import may_send, rule_of
-from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.judgement import Judge
+from cluster.protocol.requests.payee_proposals import rule_in
+from cluster.protocol.requests.payee_words import LAST_APPROVAL, date, describe_payee, headline
+from cluster.protocol.requests.policy_changes import may_send
 from cluster.signer.judge.profiles import texts_of
-from cluster.signer.node.own_changes import Changes
-from cluster.signer.node.payee_texts import WithPayee, paying_tiers, place_of, scripts_in, with_proposed
+from cluster.signer.node.payee_rule import PayeeRule, Surroundings
+from cluster.signer.node.payee_texts import scripts_in, with_proposed
 from cluster.signer.peers.ages import Age, AgeHandler
-from policy.budget.elapsed import Moment
-from policy.profile.profile import ChangeRule, Profile
 
 _DATE_SLACK_MS = 60_000
 """A receipt is signed again only if the end of its cooldown has moved further than this."""
 
 
-@dataclass(frozen=True, slots=True)
-class Surroundings:
-    """What the handler needs of its node. `is_settled` is False while the log may have been rolled back."""
-
-    roster: Roster
-    me: bytes
-    judge: Judge
-    wallets: Mapping[bytes, Wallet]
-    changes: Changes
-    with_payee: WithPayee
-    is_settled: Callable[[], bool]
-    judge_again: Callable[[Turn], object]
-
-
-class PayeeHandler(Part):
+class PayeeHandler(PayeeRule):
     """Stores proposed payees with their replies, reports on each, and adds those that have met the policy's rule."""
 
     kinds = frozenset({Kind.PAYEES})
 
     def __init__(self, node: Surroundings) -> None:
-        self._node, self._me, self._roster, self._judge = node, node.me, node.roster, node.judge
-        self.sync = PayeeSync(node.me)
-        self.dossiers = self.sync.book.dossiers
-        self.timed: dict[bytes, PayeeTimed] = {}
-        self.ages: dict[bytes, Age] = {}
-        """On a phone or an air-gapped signer, the age of each proposal as its peers report it."""
+        super().__init__(node)
         self._is_clock_checked = True
-        self._restored_ms = 0
         self._asked: set[bytes] = set()
         self._has_new_policy = False
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
-        self.sync.book.apply(entry)
-        match entry:
-            case PayeeTimed():
-                self.timed[entry.proposal_id] = entry
-            case RecoveredRecord(confirmed=True):
-                self._restored_ms = entry.at_ms
-            case RecoveredRecord() | NodeJoined():
-                self._restored_ms = max(self._restored_ms, entry.at_ms)
-            case PolicyRecord():
-                self._has_new_policy = True
+        super().apply(entry, wallet_id)
+        self._has_new_policy |= isinstance(entry, PolicyRecord)
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record of a proposal that expired long ago, unless its payee is in force here."""
         return self.sync.book.needs(entry)
 
     # Queries.
-
-    def state_of(self, dossier: Dossier) -> str:
-        """Return a proposal's state at this node."""
-        return PayeeState.PENDING if dossier.is_open_at(self._me) else dossier.reports[self._me].state
-
-    def pending(self) -> list[Dossier]:
-        """Return the proposals that have not ended at this node."""
-        return [dossier for dossier in self.dossiers.values() if self.state_of(dossier) == PayeeState.PENDING]
-
-    def age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
-        """Return how long this node has known a proposal, or None if it does not or has cancelled it."""
-        timed, dossier = self.timed.get(proposal_id), self.dossiers.get(proposal_id)
-        if (
-            timed is None
-            or dossier is None
-            or self.state_of(dossier) in {PayeeState.CANCELLED, PayeeState.REMOVED}
-        ):
-            return None
-        since = Moment(timed.since_ms, timed.sure)
-        return self._judge.corrections.elapsed_ms(since, self._judge.budget_time(turn.now))
 
     def ages_for(self, peer: bytes, turn: Turn) -> Iterator[tuple[bytes, int]]:
         """Yield the id and age of each proposal that an air-gapped signer has not ended, the most advanced first."""
@@ -192,12 +134,6 @@ class PayeeHandler(Part):
         self.sync.say(dossier, PayeeReply(yes), turn)
         if yes and was_shown_ripe and self._assess(dossier, turn).why == LAST_APPROVAL:
             self._add(dossier, turn)
-
-    def tightened(self, wallet_id: bytes, turn: Turn) -> None:
-        """Cancel the proposals for a policy that the owner has just tightened."""
-        for dossier in self.pending():
-            if self._place(dossier) == wallet_id:
-                self.sync.say(dossier, PayeeReport(PayeeState.CANCELLED, "tightened", self._me), turn)
 
     # Messages and timers.
 
@@ -298,93 +234,6 @@ class PayeeHandler(Part):
                 payee = " ".join(filter(None, (*dossier.proposal.addresses, dossier.proposal.name)))
                 text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
                 turn.notify(Notice(dossier.id, self.wallet_name(dossier) or "", text))
-
-    # The rule.
-
-    def _assess(self, dossier: Dossier, turn: Turn) -> PayeeReport:
-        """Return how a pending proposal ends now, or else what it waits for."""
-        place, counted = self._place(dossier), self._judge.suspensions.counted
-        profile = None if place is None else self._judge.profiles.profile_for(place)
-        rule = ChangeRule() if profile is None else rule_of(profile)
-        for who in sorted(counted(dossier.said(yes=False), dossier.wallet_id)):
-            if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
-                return PayeeReport(PayeeState.CANCELLED, by=who)
-        if dossier.proposal.expires_at_ms <= self._latest_ms(turn):
-            return PayeeReport(PayeeState.EXPIRED)
-        namesakes = (
-            it
-            for it in self.sync.book.named(dossier.proposal.name)
-            if self.state_of(it) == PayeeState.IN_FORCE
-        )
-        faults = {
-            "no-policy": profile is None,
-            "no-list": not rule.payees,
-            # A restored node no longer knows which ids have served.
-            "before-recovery": dossier.proposal.made_at_ms <= self._restored_ms,
-            "proposer": not counted([dossier.proposer], dossier.wallet_id),
-            "long-cooldown": rule.cooldown_ms >= dossier.proposal.expires_at_ms - dossier.proposal.made_at_ms,
-            "name-taken": any(not it.is_same_payee(dossier.proposal.addresses) for it in namesakes),
-        }
-        if profile is None or any(faults.values()):
-            return PayeeReport(PayeeState.NOT_TAKEN, next(why for why, holds in faults.items() if holds))
-        return self._progress(dossier, profile, turn)
-
-    def _progress(self, dossier: Dossier, profile: Profile, turn: Turn) -> PayeeReport:
-        rule, changes, roster = rule_of(profile), self._node.changes, self._roster
-        agreed = self._judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
-        # A payee that another node has removed again must not come in unseen at a node that was off.
-        removers = self._judge.suspensions.counted(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
-        owner = needs_owner(rule, roster, agreed) or bool(removers)
-        age_ms = self.ages.get(dossier.id, Age(0)).ms if changes.asks_again else self.age_ms(dossier.id, turn)
-        wait_ms = max(0, rule.cooldown_ms - (age_ms or 0))
-        is_blocked = self._place(dossier) in map(self._judge.profiles.place, changes.pending)
-        is_timed = not changes.asks_again or dossier.id in self.ages
-        report = PayeeReport(
-            PayeeState.PENDING,
-            OWN_CHANGE if is_blocked else "none",
-            due_ms=turn.now.wall_ms + wait_ms if is_timed else 0,
-            needs_owner=changes.asks_again or (owner and self._me not in agreed),
-            demands=tuple(sorted(demands_of(rule, roster, agreed), key=lambda it: not it.lacking))[
-                :MAX_WORDS
-            ],
-            cancel=rule.cancel[:MAX_WORDS],
-            tiers=tuple(paying_tiers(profile))[:MAX_WORDS],
-            consents=tuple(sorted(who[:8] for who in dossier.said(yes=True))),
-        )
-        if wait_ms or is_blocked or not self._node.is_settled():
-            return report
-        if changes.asks_again and not any(it.lacking for it in demands_of(rule, roster, agreed | {self._me})):
-            return replace(report, why=LAST_APPROVAL)
-        return report if lacks_consents(report) else PayeeReport(PayeeState.IN_FORCE)
-
-    def _why_unfit(self, dossier: Dossier, report: PayeeReport) -> str:
-        """Return the code for why a proposal is turned away when it is first seen, or ""."""
-        theirs = (it.reports.get(self._me) for it in self.pending() if it.proposer == dossier.proposer)
-        if self._bothers(report) and sum(it is not None and self._bothers(it) for it in theirs) >= MAX_OPEN:
-            return "crowded"
-        try:
-            with_proposed(
-                dossier.proposal,
-                self._place(dossier) or NO_WALLET,
-                self._judge.profiles,
-                self._node.with_payee,
-            )
-        except ValueError:
-            return "policy-full"
-        return ""
-
-    def _bothers(self, report: PayeeReport) -> bool:
-        """Return True if a proposal counts as open. A node that was off may get many that have their consents."""
-        return any(it.lacking for it in report.demands) or (
-            report.needs_owner and not self._node.changes.asks_again
-        )
-
-    def _place(self, dossier: Dossier) -> bytes | None:
-        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
-
-    def _latest_ms(self, turn: Turn) -> int:
-        """Return the time by which proposals expire. Setting the wall clock back must not revive one."""
-        return max(turn.now.wall_ms, self._judge.budget_time(turn.now))
 
 
 def _says_the_same(earlier: PayeeReport, report: PayeeReport, wall_ms: int) -> bool:

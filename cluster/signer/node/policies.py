@@ -90,10 +90,7 @@ class PolicyHandler:
                 f"this profile could never be loosened again, because the roster lacks {missing}; "
                 "use roles from the roster under `change:`"
             )
-        is_active = self.own.propose(texts, wallet_id, turn)
-        if self.payees is not None and old is not None and old.digest != self.profiles.digest_for(wallet_id):
-            self.payees.tightened(wallet_id, turn)
-        return is_active
+        return self.own.propose(texts, wallet_id, turn)
 
     def knows(self, subject: bytes) -> bool:
         """Return True if `subject` is the id of a known policy change or proposed payee."""

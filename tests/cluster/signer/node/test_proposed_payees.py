@@ -23,7 +23,9 @@ from cluster.errors import UsageError
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.table import note
 from cluster.protocol.requests.payee_proposals import MAX_OPEN
+from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer
 from cluster.signer.node.payee_texts import MAX_GROWN_BYTES
 
@@ -153,6 +155,40 @@ def test_an_owner_cancels_or_tightens_only_for_their_own_node() -> None:
     )
     with pytest.raises(NothingToAnswer, match="cancelled here"):
         world.reply(payee_id, "node0")
+
+
+def test_a_tightening_while_the_node_is_stopped_cancels_it_too() -> None:
+    world = SupplierWorld()
+    payee_id = world.propose_payee("ann")
+    world.reply(payee_id, "ben")
+    profiles, tighter = (
+        world.node("node0").policies.profiles,
+        Texts(COMPANY.replace("5btc, fees", "4btc, fees")),
+    )
+    world.stop("node0")
+    world.seats["node0"].disk.append(
+        note(profiles.entry_of(tighter, NO_WALLET, at_ms=world.now.wall_ms, policy_ms=0))
+    )
+    world.restart("node0")
+    assert world.ends(payee_id, "node0") == {("cancelled", "tightened")}
+
+
+def test_other_payees_and_looser_policies_that_take_effect_meanwhile_do_not_cancel_it() -> None:
+    world = SupplierWorld()
+    payee_id = world.propose_payee("ann", OTHER, "other")
+    world.propose_policy("node0", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.6btc"))
+    world.settle()
+    for name in ("ann", "ben"):
+        world.perform(name, world.person(name).refresh_changes(None, world.now, world.entropy()))
+        world.settle()
+        world.answer_change(name, next(iter(world.person(name).changes.views)), True)
+        world.settle()
+    world.add()
+    world.restart("node0")
+    world.settle(11_000)
+    world.reply(payee_id, "ben")
+    assert world.listing() == world.listing(OTHER) == world.everyone
+    assert "0.6btc" in world.text()
 
 
 def test_it_waits_for_the_owners_own_change_and_never_replaces_it() -> None:

@@ -1,0 +1,201 @@
+"""Decides what a proposed payee waits for at a node, or how it ends there.
+
+It needs the consents and the cooldown of the node's own `change:`, and the node never counts itself as agreed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.payee_sync import PayeeSync, lacks_consents
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.payees import MAX_WORDS, PayeeReport, PayeeState
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import ChangeEnded
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, demands_of, needs_owner
+from cluster.protocol.requests.payee_words import (
+    ASKS_LATER,
+    LAST_APPROVAL,
+    OWN_CHANGE,
+)
+from cluster.protocol.requests.policy_changes import may_send, rule_of
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.own_changes import Changes
+from cluster.signer.node.payee_texts import WithPayee, paying_tiers, place_of, with_proposed
+from cluster.signer.peers.ages import Age
+from policy.budget.elapsed import Moment
+from policy.profile.profile import ChangeRule, Profile
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What the handler needs of its node. `is_settled` is False while the log may have been rolled back."""
+
+    roster: Roster
+    me: bytes
+    judge: Judge
+    wallets: Mapping[bytes, Wallet]
+    changes: Changes
+    with_payee: WithPayee
+    is_settled: Callable[[], bool]
+    judge_again: Callable[[Turn], object]
+
+
+class PayeeRule(Part):
+    """The base class of `PayeeHandler`: the state that records build, and the assessment of a proposal."""
+
+    def __init__(self, node: Surroundings) -> None:
+        self._node, self._me, self._roster, self._judge = node, node.me, node.roster, node.judge
+        self.sync = PayeeSync(node.me)
+        self.dossiers = self.sync.book.dossiers
+        self.timed: dict[bytes, PayeeTimed] = {}
+        self.ages: dict[bytes, Age] = {}
+        """On a phone or an air-gapped signer, the age of each proposal as its peers report it."""
+        self._restored_ms = 0
+        self._tightened: set[tuple[bytes, bytes]] = set()
+        """The id of each proposal with the wallet id of each policy that was tightened while it was pending."""
+        self._previous: Body | None = None
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        self.sync.book.apply(entry)
+        match entry:
+            case PayeeTimed():
+                self.timed[entry.proposal_id] = entry
+            case RecoveredRecord(confirmed=True):
+                self._restored_ms = entry.at_ms
+            case RecoveredRecord() | NodeJoined():
+                self._restored_ms = max(self._restored_ms, entry.at_ms)
+            case PolicyRecord() if entry.digest != entry.previous and not self._is_loosening(entry):
+                self._tightened.update((dossier.id, wallet_id) for dossier in self.pending())
+        self._previous = entry
+
+    def _is_loosening(self, policy: PolicyRecord) -> bool:
+        """Return True if a policy directly follows the end of its change or proposal.
+
+        The records must tell, because an owner can also tighten a policy while the node is stopped.
+        """
+        end = self._previous
+        is_end = isinstance(end, PayeeStatement) or (
+            isinstance(end, ChangeEnded) and end.code == ChangeState.IN_FORCE
+        )
+        return is_end and end is not None and end.at_ms == policy.at_ms
+
+    def state_of(self, dossier: Dossier) -> str:
+        """Return a proposal's state at this node."""
+        return PayeeState.PENDING if dossier.is_open_at(self._me) else dossier.reports[self._me].state
+
+    def pending(self) -> list[Dossier]:
+        """Return the proposals that have not ended at this node."""
+        return [dossier for dossier in self.dossiers.values() if self.state_of(dossier) == PayeeState.PENDING]
+
+    def age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
+        """Return how long this node has known a proposal, or None if it does not or has cancelled it."""
+        timed, dossier = self.timed.get(proposal_id), self.dossiers.get(proposal_id)
+        if (
+            timed is None
+            or dossier is None
+            or self.state_of(dossier) in {PayeeState.CANCELLED, PayeeState.REMOVED}
+        ):
+            return None
+        since = Moment(timed.since_ms, timed.sure)
+        return self._judge.corrections.elapsed_ms(since, self._judge.budget_time(turn.now))
+
+    def _assess(self, dossier: Dossier, turn: Turn) -> PayeeReport:
+        """Return how a pending proposal ends now, or else what it waits for."""
+        place, counted = self._place(dossier), self._judge.suspensions.counted
+        profile = None if place is None else self._judge.profiles.profile_for(place)
+        rule = ChangeRule() if profile is None else rule_of(profile)
+        for who in sorted(counted(dossier.said(yes=False), dossier.wallet_id)):
+            if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
+                return PayeeReport(PayeeState.CANCELLED, by=who)
+        if (dossier.id, place) in self._tightened:
+            return PayeeReport(PayeeState.CANCELLED, "tightened", self._me)
+        if dossier.proposal.expires_at_ms <= self._latest_ms(turn):
+            return PayeeReport(PayeeState.EXPIRED)
+        namesakes = (
+            it
+            for it in self.sync.book.named(dossier.proposal.name)
+            if self.state_of(it) == PayeeState.IN_FORCE
+        )
+        faults = {
+            "no-policy": profile is None,
+            "no-list": not rule.payees,
+            # A restored node no longer knows which ids have served.
+            "before-recovery": dossier.proposal.made_at_ms <= self._restored_ms,
+            "proposer": not counted([dossier.proposer], dossier.wallet_id),
+            "long-cooldown": rule.cooldown_ms >= dossier.proposal.expires_at_ms - dossier.proposal.made_at_ms,
+            "name-taken": any(not it.is_same_payee(dossier.proposal.addresses) for it in namesakes),
+        }
+        if profile is None or any(faults.values()):
+            return PayeeReport(PayeeState.NOT_TAKEN, next(why for why, holds in faults.items() if holds))
+        return self._progress(dossier, profile, turn)
+
+    def _progress(self, dossier: Dossier, profile: Profile, turn: Turn) -> PayeeReport:
+        rule, changes, roster = rule_of(profile), self._node.changes, self._roster
+        agreed = self._judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
+        # A payee that another node has removed again must not come in unseen at a node that was off.
+        removers = self._judge.suspensions.counted(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
+        owner = needs_owner(rule, roster, agreed) or bool(removers)
+        age_ms = self.ages.get(dossier.id, Age(0)).ms if changes.asks_again else self.age_ms(dossier.id, turn)
+        wait_ms = max(0, rule.cooldown_ms - (age_ms or 0))
+        is_blocked = self._place(dossier) in map(self._judge.profiles.place, changes.pending)
+        is_timed = not changes.asks_again or dossier.id in self.ages
+        report = PayeeReport(
+            PayeeState.PENDING,
+            OWN_CHANGE if is_blocked else ASKS_LATER if changes.asks_again else "none",
+            due_ms=turn.now.wall_ms + wait_ms if is_timed else 0,
+            needs_owner=changes.asks_again or (owner and self._me not in agreed),
+            demands=tuple(sorted(demands_of(rule, roster, agreed), key=lambda it: not it.lacking))[
+                :MAX_WORDS
+            ],
+            cancel=rule.cancel[:MAX_WORDS],
+            tiers=tuple(paying_tiers(profile))[:MAX_WORDS],
+            consents=tuple(sorted(who[:8] for who in dossier.said(yes=True))),
+        )
+        if wait_ms or is_blocked or not self._node.is_settled():
+            return report
+        if changes.asks_again and not any(it.lacking for it in demands_of(rule, roster, agreed | {self._me})):
+            return replace(report, why=LAST_APPROVAL)
+        return report if lacks_consents(report) else PayeeReport(PayeeState.IN_FORCE)
+
+    def _why_unfit(self, dossier: Dossier, report: PayeeReport) -> str:
+        """Return the code for why a proposal is turned away when it is first seen, or ""."""
+        theirs = (it.reports.get(self._me) for it in self.pending() if it.proposer == dossier.proposer)
+        if self._bothers(report) and sum(it is not None and self._bothers(it) for it in theirs) >= MAX_OPEN:
+            return "crowded"
+        try:
+            with_proposed(
+                dossier.proposal,
+                self._place(dossier) or NO_WALLET,
+                self._judge.profiles,
+                self._node.with_payee,
+            )
+        except ValueError:
+            return "policy-full"
+        return ""
+
+    def _bothers(self, report: PayeeReport) -> bool:
+        """Return True if a proposal counts as open. A node that was off may get many that have their consents."""
+        return any(it.lacking for it in report.demands) or (
+            report.needs_owner and not self._node.changes.asks_again
+        )
+
+    def _place(self, dossier: Dossier) -> bytes | None:
+        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
+
+    def _latest_ms(self, turn: Turn) -> int:
+        """Return the time by which proposals expire. Setting the wall clock back must not revive one."""
+        return max(turn.now.wall_ms, self._judge.budget_time(turn.now))
