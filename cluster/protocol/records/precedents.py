@@ -11,7 +11,7 @@ class RefusalRecord(Body, frozen=True):
     """An approver, or the owner of the node `party`, refused the PSBT that makes these `payments`.
 
     It replaces the party's earlier `changes` records about that PSBT, and takes the refusal back if it has no
-    payments. If `psbt_id` is zeros, it stands for refusals that there was no room for, and so for every payee.
+    payments. If `psbt_id` is zeros, it stands for refusals beyond the party's limit, and so for every payee.
     `policy_ms` is `said_at_ms` on the budgets' clock.
     """
 

@@ -1,7 +1,7 @@
 """The payees that each approver and the owner have refused, so that a new draft does not escape the refusal.
 
-Each party has a room of its own. A refusal that still binds is never dropped for a newer one, or a client could
-push it out by provoking others. If the room is full of those, a further refusal covers every payee instead.
+Each party has a limit of its own. A refusal that still binds is never dropped for a newer one, or a client could
+push it out by provoking others. If all still bind, a further refusal covers every payee instead.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class RefusedPayees:
     """The latest record about each PSBT that a party refused, in any wallet. Only records change it."""
 
     def __init__(self) -> None:
-        self._rooms: dict[bytes, dict[bytes, RefusalRecord]] = {}
+        self._by_party: dict[bytes, dict[bytes, RefusalRecord]] = {}
         self._overflows: dict[bytes, RefusalRecord] = {}
 
     def apply(self, record: RefusalRecord) -> None:
@@ -46,23 +46,23 @@ class RefusedPayees:
         if record.psbt_id == NO_ID:
             self._overflows[record.party] = record
             return
-        room = self._rooms.setdefault(record.party, {})
-        if record.psbt_id not in room and len(room) >= MAX_REFUSALS:
-            del room[_oldest(room).psbt_id]
-        room[record.psbt_id] = record
+        kept = self._by_party.setdefault(record.party, {})
+        if record.psbt_id not in kept and len(kept) >= MAX_REFUSALS:
+            del kept[_oldest(kept).psbt_id]
+        kept[record.psbt_id] = record
 
     def needs(self, record: RefusalRecord) -> bool:
         """Return True if start-up must replay this record."""
-        held = self._rooms.get(record.party, {}).get(record.psbt_id)
+        held = self._by_party.get(record.party, {}).get(record.psbt_id)
         return record in (held, self._overflows.get(record.party))
 
     def record_for(self, subject: Subject, said: Said, wall_ms: int) -> RefusalRecord | None:
         """Return the record that a reply to a request calls for, or None if it changes nothing."""
-        room, payments = self._rooms.get(said.party, {}), payments_in(subject.spend)
-        psbt_id, old = subject.psbt_id, room.get(subject.psbt_id)
+        kept, payments = self._by_party.get(said.party, {}), payments_in(subject.spend)
+        psbt_id, old = subject.psbt_id, kept.get(subject.psbt_id)
         if not payments or not _replaces(said, old):
             return None
-        if old is None and len(room) >= MAX_REFUSALS and _binds(_oldest(room), said):
+        if old is None and len(kept) >= MAX_REFUSALS and _binds(_oldest(kept), said):
             overflow = self._overflows.get(said.party)
             if overflow is not None and said.at_ms < overflow.said_at_ms + _OVERFLOW_EVERY_MS:
                 return None
@@ -81,11 +81,11 @@ class RefusedPayees:
 
     def of_spend(self, party: bytes, spend_id: bytes) -> list[RefusalRecord]:
         """Return a party's records about the PSBTs of one transaction."""
-        return [record for record in self._rooms.get(party, {}).values() if record.spend_id == spend_id]
+        return [record for record in self._by_party.get(party, {}).values() if record.spend_id == spend_id]
 
     def concerning(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
         """Return the refusals, however old, of any payee of a request."""
-        if not self._rooms:
+        if not self._by_party:
             return ()
         payees = frozenset(payee for payee, _ in payments_in(subject.spend))
         hits = [(record, payees.intersection(dict(record.payments))) for record in self._records()]
@@ -100,11 +100,11 @@ class RefusedPayees:
                 yield from () if refusal is None else (refusal,)
 
     def _records(self) -> Iterator[RefusalRecord]:
-        return (record for room in self._rooms.values() for record in room.values())
+        return (record for kept in self._by_party.values() for record in kept.values())
 
 
-def _oldest(room: dict[bytes, RefusalRecord]) -> RefusalRecord:
-    return min(room.values(), key=lambda record: (record.said_at_ms, record.psbt_id))
+def _oldest(kept: dict[bytes, RefusalRecord]) -> RefusalRecord:
+    return min(kept.values(), key=lambda record: (record.said_at_ms, record.psbt_id))
 
 
 def _binds(record: RefusalRecord, said: Said) -> bool:
