@@ -87,11 +87,12 @@ class PayeeRule(Part):
 
         The records must tell, because an owner can also tighten a policy while the node is stopped.
         """
-        end = self._previous
-        is_end = isinstance(end, PayeeStatement) or (
-            isinstance(end, ChangeEnded) and end.code == ChangeState.IN_FORCE
-        )
-        return is_end and end is not None and end.at_ms == policy.at_ms
+        match self._previous:
+            case PayeeStatement(at_ms=policy.at_ms, proposal_id=key) if key in self.dossiers:
+                return self.state_of(self.dossiers[key]) == PayeeState.IN_FORCE
+            case ChangeEnded(at_ms=policy.at_ms, code=ChangeState.IN_FORCE):
+                return True
+        return False
 
     def state_of(self, dossier: Dossier) -> str:
         """Return a proposal's state at this node."""

@@ -93,7 +93,7 @@ def test_a_second_payee_cannot_take_a_name_that_is_in_force() -> None:
         ),
         *(
             {"name": name}
-            for name in (OTHER, "bitcoin:x", "lnbc1abc", "https://x", "a@b.com", "5 btc", "btc", "7")
+            for name in (OTHER, "bitcoin:x", "lnbc1abc", "lightning:x", "a@b.com", "5 btc", "btc", "7")
         ),
         {"addresses": ("anyone",)},
         {"addresses": (f"{ACME}\n    - {OTHER}",)},
