@@ -36,9 +36,9 @@ class ServiceSigner:
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
         if news is not None and news.error is None:
-            codes = (
+            codes = [
                 code for said in news.verdicts if said.decision in ("ask", "wait") for code in said.codes
-            )
+            ]
             attempt = replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, codes) else attempt
         if news is None or attempt.needs_longer_request:
             with as_usage_error():

@@ -137,7 +137,7 @@ def _asking_codes(view: SigningView) -> list[str]:
 
 
 def needs_a_week(payment: Payment, attempt: Attempt, codes: Collection[str]) -> bool:
-    """Return True if verdicts with these codes wait for a delay or some signers, and the attempt has the usual deadline.
+    """Return True if these codes report a delay or a wait for some signers, and the attempt has the usual deadline.
 
     An approval expires with its request, so people should be shown only the request that outlives the wait.
     """
