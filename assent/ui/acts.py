@@ -102,6 +102,30 @@ class ListPayees(AboutWallet, frozen=True, tag="payee-list"):
     fresh: bool = False
 
 
+class ListProposals(AboutWallet, frozen=True, tag="payee-proposals"):
+    """List the open proposals of payees."""
+
+
+class NewPayee(AboutWallet, frozen=True):
+    """A payee as it was typed."""
+
+    to: Long
+    name: Short
+
+
+class CheckPayee(NewPayee, frozen=True, tag="check-payee"):
+    """Read a payee without proposing it."""
+
+
+class ProposePayee(NewPayee, frozen=True, tag="propose-payee"):
+    """Propose a payee to all nodes."""
+
+    secret: Short = ""
+
+
+AboutProposals = ListProposals | CheckPayee | ProposePayee
+
+
 class Batch(AboutWallet, frozen=True):
     """A CSV file of payees, in base64, with the options of a single payment."""
 
@@ -123,7 +147,7 @@ class GetBatchFees(Batch, frozen=True, tag="batch-fees"):
 
 Act = (
     State | GetCondition | Prove | Live | Lock | Ask | Pay | GetBalances | GetHistory | Export | ListCoins
-    | ListPayees | DraftBatch | GetBatchFees | WalletAct
+    | ListPayees | AboutProposals | DraftBatch | GetBatchFees | WalletAct
 )  # fmt: skip
 
 

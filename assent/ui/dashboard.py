@@ -26,8 +26,9 @@ from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Passphrases
 from assent.ui.payees import Payees
 from assent.ui.paying import Paying
+from assent.ui.proposing import Proposing
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
-from assent.ui.services import NodeRelay, Service, ask
+from assent.ui.services import NodeRelay, Service
 from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
@@ -36,8 +37,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.protocol.inputs.forms import error_reply
-from cluster.protocol.messages.tails import named_fields
-from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.wallets.channel_wallet import meant
 
 __all__ = ["Dashboard"]
@@ -45,7 +44,7 @@ __all__ = ["Dashboard"]
 _DAY_S = 86_400
 _Sending = wallet_acts.AboutDrafts | acts.Batch | acts.Pay
 _AboutAddresses = acts.Ask | wallet_acts.NewAddress | wallet_acts.PaymentLink
-_Listing = wallet_acts.ReadPayee | wallet_acts.GetPayees | acts.ListPayees | acts.ListCoins
+_AboutPayees = wallet_acts.ReadPayee | wallet_acts.GetPayees | acts.ListPayees | acts.AboutProposals
 
 
 class ActFailed(Event, frozen=True):
@@ -85,6 +84,7 @@ class Dashboard:
         self._history, self._addresses = History(self._service), Addresses(datadir, self._service, node)
         self._payees = Payees(self._service, node, notes)
         self._paying = Paying(self._service, node, notes, self._payees, is_relayed=own is None)
+        self._proposing = Proposing(node or treasurer, self._payees, config.network)
         self._invoices = Invoices(self._service)
         self._confirming: list[str] = []
 
@@ -132,8 +132,8 @@ class Dashboard:
             return self._use_invoice(act)
         if isinstance(act, _Sending):
             return self._send(act)
-        if isinstance(act, _Listing):
-            return self._list(act)
+        if isinstance(act, _AboutPayees):
+            return self._use_payee(act)
         return self._use_address(act) if isinstance(act, _AboutAddresses) else self._read(act)
 
     def _send(self, act: _Sending) -> Facts:
@@ -168,7 +168,7 @@ class Dashboard:
             case wallet_acts.PaymentLink():
                 return self._addresses.link(act)
 
-    def _list(self, act: _Listing) -> Facts:
+    def _use_payee(self, act: _AboutPayees) -> Facts:
         match act:
             case wallet_acts.ReadPayee():
                 return self._payees.read(act)
@@ -176,10 +176,12 @@ class Dashboard:
                 return self._payees.offered(act.wallet)
             case acts.ListPayees():
                 return self._payees.listed(act.wallet, fresh=act.fresh)
-            case acts.ListCoins():
-                found = ask(self._service, act.wallet, GetCoins(act.skip), CoinsShown)
-                coins = [named_fields(coin) for coin in found.coins]
-                return {**named_fields(found), "coins": coins, "page_size": COINS_PER_PAGE}
+            case acts.ListProposals():
+                return self._proposing.open(act.wallet)
+            case acts.CheckPayee():
+                return self._proposing.check(act)
+            case acts.ProposePayee():
+                return self._proposing.propose(act, self._passphrases.use(act.secret))
 
     def _read(self, act: acts.Act) -> Facts:
         holdings = self._holdings
@@ -188,6 +190,8 @@ class Dashboard:
                 return holdings.overview(act.wallet, fresh=act.fresh)
             case wallet_acts.GetPayment():
                 return holdings.payment(act.wallet, act.payment)
+            case acts.ListCoins():
+                return holdings.coins(act.wallet, act.skip)
             case wallet_acts.GetPrice():
                 return holdings.price(fresh=act.fresh)
             case wallet_acts.ListChannels():

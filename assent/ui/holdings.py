@@ -24,7 +24,9 @@ from cluster.features.phone.device.first_device import OverviewRecord, overview_
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
@@ -86,6 +88,12 @@ class Holdings:
             **payment_facts(payment),
             **payment_options(payment, self.service.wallet(name), is_own=is_own),
         }
+
+    def coins(self, name: str, skip: int) -> Facts:
+        """Fetch one page of the coins, largest first."""
+        found = ask(self.service, name, GetCoins(skip), CoinsShown)
+        coins = [named_fields(coin) for coin in found.coins]
+        return {**named_fields(found), "coins": coins, "page_size": COINS_PER_PAGE}
 
     def price(self, *, fresh: bool) -> Facts:
         """Return the last price of a bitcoin, or {} if the first device has no source. With `fresh`, fetch it."""

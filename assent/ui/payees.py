@@ -34,7 +34,7 @@ class PayeeShown(Struct, frozen=True):
 
     to: str
     name: str = ""
-    named_by: Literal["first-device", "owner", ""] = ""
+    named_by: Literal["first-device", "proposal", "owner", ""] = ""
     last_ms: int = 0
     rules: Literal["listed", "blocked", ""] = ""
 
@@ -55,7 +55,7 @@ class Payees:
     def listed(self, wallet: str, *, fresh: bool) -> Facts:
         """Return all payees. `is_known` is False until the first device has sent its names, which `fresh` asks for."""
         if fresh:
-            self._fetch(wallet)
+            self.fetch(wallet)
         names = self._names.get(wallet)
         left_out = 0 if names is None else names.left_out
         return {"payees": to_builtins(self._all(wallet)), "is_known": names is not None, "left_out": left_out}
@@ -74,14 +74,11 @@ class Payees:
             Typed.payee(act.to, self.service.wallet(act.wallet).public.network)
             return act
         try:
-            self._fetch(act.wallet)
+            self.fetch(act.wallet)
         except ClusterError as error:
             if error.code != "upgrade-needed":
                 raise
-        named = (*self._paid(act.wallet), *self._named(act.wallet))
-        found = {
-            payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
-        }
+        found = self.called(act.wallet, name)
         with at_field("to"):
             if not found:
                 raise UsageError("this is neither an address nor a payee's name", code="unknown-payee")
@@ -93,12 +90,21 @@ class Payees:
         changes = {"name": act.name or known_name[:MAX_NAME_CHARS]} if isinstance(act, Form) else {}
         return structs.replace(act, to=to, **changes)
 
-    def is_from_first_device(self, to: str, name: str) -> bool:
-        """Return True if the first device has listed an address under this name."""
+    def is_shared(self, wallet: str, to: str, name: str) -> bool:
+        """Return True if an address has this name from the first device or from a proposal."""
         listed = (payee for names in tuple(self._names.values()) for payee in names.names)
-        return any((payee.address, payee.name[:MAX_NAME_CHARS]) == (to, name) for payee in listed)
+        shared = [(payee.address, payee.name[:MAX_NAME_CHARS]) for payee in listed]
+        return (to, name) in shared + [(payee.to, payee.name) for payee in self._added(wallet)]
 
-    def _fetch(self, wallet: str) -> None:
+    def called(self, wallet: str, name: str) -> dict[str, str]:
+        """Return the addresses that are known by a name in any letter case, each with its own spelling."""
+        named = (*self._paid(wallet), *self._named(wallet), *self._added(wallet))
+        return {
+            payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
+        }
+
+    def fetch(self, wallet: str) -> None:
+        """Ask the first device for its names."""
         self._names[wallet] = ask(self.service, wallet, GetNames(), NamesShown)
 
     def _named(self, wallet: str) -> list[PayeeShown]:
@@ -109,6 +115,13 @@ class Payees:
                     named.append(PayeeShown(to, payee.name, "first-device"))
         return named
 
+    def _added(self, wallet: str) -> list[PayeeShown]:
+        """Return the names that this device's node has verified, so that the first device cannot swap one unnoticed."""
+        with suppress(ClusterError):
+            names = {} if self.node is None else self.node.payee_names(wallet)
+            return [PayeeShown(to, name, "proposal") for to, name in names.items()]
+        return []
+
     def _paid(self, wallet: str) -> list[PayeeShown]:
         stored = OwnPayments(self.notes, self.service.wallet(wallet).wallet_id).stored.payees
         return [PayeeShown(to, name, "owner" if name else "", at_ms) for to, name, at_ms in stored]
@@ -116,7 +129,7 @@ class Payees:
     def _all(self, wallet: str) -> list[PayeeShown]:
         """Return those paid from here, newest first, then the other named ones, and then the policy's."""
         payees = {payee.to: payee for payee in self._paid(wallet)}
-        for named in self._named(wallet):
+        for named in (*self._added(wallet), *self._named(wallet)):
             if not (own := payees.get(named.to, PayeeShown(named.to))).name:
                 payees[named.to] = structs.replace(named, last_ms=own.last_ms)
         known = self._ask_node(GetPayee(wallet, "", " ".join(payees)))

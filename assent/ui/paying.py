@@ -112,7 +112,7 @@ class Paying(Drafts):
         check_relayed_cancel(self.node, subject, drafted)
 
     def _offer(self, shown: Shown) -> str:
-        if self._payees.is_from_first_device(shown.to, shown.name):
+        if self._payees.is_shared(shown.wallet.charter.name, shown.to, shown.name):
             shown = replace(
                 shown, name=""
             )  # a copy here would still be paid after the name was removed there

@@ -115,6 +115,10 @@ class Treasurer:
                 raise PeerError("the first device does not answer", code="first-device-unreachable")
         return answer
 
+    def connected(self, task: Callable[[PersonConnection], T]) -> T:
+        """Run one of an approver's workflows on the connection."""
+        return self._run(lambda link: task(link.connection))
+
     def _lock_when_idle(self, keys: UnlockedKeys) -> None:
         while self._keys is keys:
             if time.time() - self._used_s > IDLE_S:

@@ -1,4 +1,7 @@
-"""Finds the payee of a batch that a node's policy forbids, so that a front end can name its row."""
+"""Finds the payee of a batch that a node's policy forbids, so that a front end can name its row.
+
+Unlike `policy.judging.forbidden`, whose findings go to other devices, this also counts the row's amount.
+"""
 
 from __future__ import annotations
 

@@ -232,3 +232,9 @@ def test_the_wallet_service_lists_them_also_for_a_device_that_may_not_pay(pocket
     counter.wallet_service.payers = ()
     assert [(payee.address, payee.name) for payee in counter(GetNames()).names] == [(ADA, "Ada")]
     assert [coin.sats for coin in counter(GetCoins()).coins] == [9_000_000, 300_000]
+
+
+def test_a_device_without_a_node_or_an_approver_proposes_no_payee(page):
+    secret = page("prove", passphrase="correct horse")["secret"]
+    assert page("payee-proposals") == {"proposals": [], "can_propose": False}
+    assert page("propose-payee", to=BEN, name="Ben", secret=secret)["code"] == "not-in-dashboard"

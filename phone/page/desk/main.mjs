@@ -12,6 +12,7 @@ import { entry } from "./entries.mjs";
 import { history } from "./history.mjs";
 import { Link } from "./link.mjs";
 import { drawNavigation } from "./navigation.mjs";
+import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
 import { payees } from "./payees.mjs";
@@ -123,6 +124,7 @@ const app = new DeskApp({
   views: {
     ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS,
     batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees,
+    "new-payee": newPayee, "check-payee": checkPayee, "payee-proposed": payeeProposed,
   },
 });
 addEventListener("hashchange", () => location.reload()); // a new link differs only in its fragment

@@ -1,8 +1,9 @@
 // The known payees: their names, whole addresses, and what this device's rules say of them.
-import { address, button, card, el, field, notice } from "../dom.mjs";
+import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, grouped, moment, visible } from "../words.mjs";
+import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
+import { standing } from "./new-payee.mjs";
 import { table } from "./table.mjs";
 
 const TONES = { listed: "good", blocked: "bad", "": "off" };
@@ -36,6 +37,30 @@ function listing(app, all) {
   ]));
 }
 
+// The last answer about proposals, so that the view never waits for a treasurer's connection.
+let proposed = {};
+
+function proposals(app) {
+  const { wallet } = app;
+  const fault = app.chores.every(5_000, `proposals ${wallet}`, async () => { proposed = { ...(await app.phone.act("payee-proposals", { wallet })), wallet }; });
+  return { proposals: [], ...(proposed.wallet === wallet && proposed), fault };
+}
+
+const proposalsCard = (open) => open.length > 0 && card(
+  el("h2", {}, t("desk.payees.proposed")),
+  table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"]], open.map((one) => [
+    [el("bdi", {}, quoted(one.name)), el("small", {}, t("desk.request.by", { name: visible(one.proposer) }))],
+    one.addresses.map(address),
+    standing(one).map((line) => el("p", { class: "soft" }, line)),
+  ])));
+
+// Where a payee is added, if this device cannot propose one.
+function whoAdds(app, { can_propose: canPropose, fault }) {
+  if (app.state.role === "viewer") return el("small", {}, t("desk.payees.add.elsewhere"));
+  if (canPropose === false) return [el("small", {}, t("desk.payees.add.terminal")), command(t("desk.payees.add.command"))];
+  return fault && el("small", {}, t("desk.payees.add.not-now"), " ", fault);
+}
+
 let query = "";
 
 const matches = (one) => query.toLowerCase().split(/\s+/).every((word) => `${one.name} ${one.to}`.toLowerCase().includes(word));
@@ -44,16 +69,20 @@ export async function payees(app) {
   const fault = fetchNames(app, 15_000), found = await app.phone.act("payee-list", { wallet: app.wallet });
   const shown = found.payees.filter(matches).sort((one, other) => !one.name - !other.name || one.name.localeCompare(other.name));
   const empty = found.payees.length ? "desk.payees.no-match" : found.is_known || fault ? "desk.payees.none" : "desk.payees.loading";
+  const open = proposals(app);
   const search = ({ target }) => { query = target.value.trim(); app.refresh(); };
   return {
     title: t("desk.nav.payees"),
     body: [
       fault && notice("warn", t("desk.payees.old", { first: firstDevice() }), " ", fault),
+      proposalsCard(open.proposals),
       (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
+      whoAdds(app, open),
       whoSends(app),
     ],
+    acts: [open.can_propose && button(t("desk.propose"), () => app.go("new-payee"))],
   };
 }
 payees.live = true;
