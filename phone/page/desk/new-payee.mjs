@@ -55,12 +55,16 @@ export function standing({ state, missing, nodes, expires_at_ms: expiresMs, take
   ].filter(Boolean);
 }
 
+// The devices' own words say why one has not received a proposal, or has not taken it.
+const byDevice = ({ lines }) => el("ul", { class: "prose" }, lines.filter((line) => line.startsWith("at ")).map((line) =>
+  el("li", {}, el("bdi", {}, sentence(line)))));
+
 export const payeeProposed = (app, proposal) => ({
   title: t(proposal.state === "pending" ? "desk.proposal.title" : "desk.proposal.title.over"),
   lead: standing(proposal).join(" "),
   body: [
     card(el("h2", {}, el("bdi", {}, visible(proposal.name))), proposal.addresses.map(address), facts([[t("desk.proposal.consents"), names(proposal.consents.map(visible))]])),
-    el("ul", { class: "prose" }, proposal.lines.filter((line) => line.startsWith("at ")).map((line) => el("li", {}, el("bdi", {}, sentence(line))))),
+    proposal.nodes.some((node) => node.state !== "pending") && byDevice(proposal),
     proposal.state === "pending" && el("small", {}, t("desk.proposal.how")),
   ],
   acts: [button(t("do.done"), toPayees(app))],

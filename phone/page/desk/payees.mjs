@@ -77,7 +77,7 @@ export async function payees(app) {
       fault && notice("warn", t("desk.payees.old", { first: firstDevice() }), " ", fault),
       proposalsCard(open.proposals),
       (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
-      card(shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
+      card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
       whoAdds(app, open),
       whoSends(app),

@@ -115,6 +115,7 @@ export default {
   "desk.payees.rules.listed": "On a list",
   "desk.payees.rules.blocked": "Blocked",
   "desk.payees.rules.none": "On no list",
+  "desk.payees.known": "Known payees",
   "desk.payees.proposed": "Proposed",
   "desk.payees.add.elsewhere": "A new payee is proposed by a treasurer, or on a device that holds a key share.",
   "desk.payees.add.terminal": "This device's rules take no proposals of payees, so each device's owner adds a payee in a terminal there.",
