@@ -60,6 +60,7 @@ _SENTENCES = {
     "link-signed": "this node signed a change of members",
     "suspended": "a member was suspended",
     "resumed": "a member's suspension ended",
+    "settings-kept": "the suspensions and settings were sealed for the backups",
     "complaint": "a peer sent an invalid message",
     **dict.fromkeys(("policy", "policy-lists"), "a new policy is active"),
 }

@@ -31,6 +31,7 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.backup import backup_of, write_backup
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
@@ -204,6 +205,11 @@ def channel_items(node: Node, wallet_id: bytes) -> list[bytes]:
     return [] if node.channel_duties is None else node.channel_duties.backup_items(wallet_id)
 
 
+def sealed_settings(node: Node, plan: WalletProposal) -> bytes:
+    """Return the settings for a wallet's backup. An older release would call them damaged in a channel wallet's."""
+    return b"" if is_channel_wallet(plan.charter) else node.settings.sealed
+
+
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:
     """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
@@ -211,5 +217,7 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     history = node.members.board.history
     backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
     channels = channel_items(node, wallet.wallet_id)
-    file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id), channels)
+    file = write_backup(
+        backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id), channels, sealed_settings(node, plan)
+    )
     return BackupFile(plan.charter.name, plan.stage, file.decode())

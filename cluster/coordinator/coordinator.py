@@ -31,6 +31,7 @@ from cluster.coordinator.relays import (
     HeadForwarder,
     SwapForwarder,
 )
+from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.protocol.machine.complaints import Complaints
@@ -110,6 +111,7 @@ class Coordinator:
         mailbox = Mailbox()
         self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
+        self.running_freezes = FreezeKeeper(roster, self.members)
         self.heads = HeadForwarder(roster, self.presence)
         self.wallet_requests = WalletForwarder()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
@@ -161,6 +163,7 @@ class Coordinator:
         route([Kind.WALLET_RELAY], self.wallet_requests.carry)
         route(_POLICY_KINDS, self.policies.carry)
         route([Kind.FREEZE, Kind.FREEZE_RECEIPT], self._freezes.carry)
+        route([Kind.RUNNING_FREEZES], self.running_freezes.receive)
         route([Kind.CLOCK_ASK, Kind.CLOCK_SAID], ClockForwarder(roster).carry)
         route([Kind.SWAPS_ASK, Kind.SWAPS_SAID], SwapForwarder(roster).carry)
         route([Kind.TRIAL, Kind.TRIAL_SAID], DryRunForwarder(roster, self.signing.jobs).carry)
@@ -277,6 +280,7 @@ class Coordinator:
         self.members.assemble(self._wallet_proofs, turn)
         dealers_due = self._dealers.tick(turn)
         self._lies.tick(turn)
+        self.running_freezes.tick(turn)
         self.members.send(turn, self._older_nodes)
         return (
             dealers_due,
@@ -325,6 +329,7 @@ class Coordinator:
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
             self._freezes.greeted(sender, turn)
+            self.running_freezes.greeted(sender)
             self.policies.greeted(sender, turn)
         self.presence.receive_clock(opened, turn.now.wall_ms)
         self._closing.observe(opened)

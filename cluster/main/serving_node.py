@@ -22,6 +22,7 @@ from cluster.process.backup_files import refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
+from cluster.process.kept_configs import config_watch
 from cluster.process.late_imports import LateImports
 from cluster.process.lending import terminals
 from cluster.process.machine_copies import CopyWatch
@@ -140,6 +141,7 @@ class _NodeProcess:
             link_watch(node.roster, endpoints, reports.link),
             carrier_watch(party, node, keys, self._do, stack),
             channels.look,
+            config_watch(party.datadir, node.settings),
         )
         self._driver = Driver(
             node,
@@ -190,7 +192,10 @@ class _NodeProcess:
 
         def on_committed(records: Sequence[Record]) -> None:
             self._reports.record(records)
-            if any(record.kind in {"wallet-complete", "roster-link", "channel-notes"} for record in records):
+            if any(
+                record.kind in {"wallet-complete", "roster-link", "channel-notes", "settings-kept"}
+                for record in records
+            ):
                 refresh()
 
         return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))

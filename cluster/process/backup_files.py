@@ -2,7 +2,8 @@
 
 A backup is first written before any member has acknowledged it, so it must be written again when all have.
 It is also written again after each change of members or shares, and when that change is final. A node that joined
-later gets its first file here. That of a channel wallet is also written again when its channels change.
+later gets its first file here. That of a channel wallet is also written again when its channels change, and
+that of any other when the node's suspensions or kept settings do.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.admin.node_facts import backup_file_of, channel_items
+from cluster.admin.node_facts import backup_file_of, channel_items, sealed_settings
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.files import move, read_file, write_private
 from cluster.process.party import Party
@@ -28,7 +29,7 @@ from cluster.protocol.wallets.backup import (
     made_ms_in,
     write_backup,
 )
-from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_channels import channels_in, settings_in
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
@@ -70,21 +71,25 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
     channels = channel_items(node, wallet.wallet_id)
     is_own = old is not None and old.recovery_data == own.recovery_data
     has_old_channels = is_own and channels_in(stored) != (channels, 0)
-    if old is not None and not has_old_channels and not _is_outdated(old, own, history, thresholds):
+    has_old_items = has_old_channels or (is_own and settings_in(stored) != sealed_settings(node, plan))
+    if old is not None and not has_old_items and not _is_outdated(old, own, history, thresholds):
         return ""
     content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
     if old is not None and (joint := _joint_history(own, old)):
         merged = with_history(own, joint)
-        if not has_old_channels and not _is_outdated(old, merged, joint, thresholds):
+        if not has_old_items and not _is_outdated(old, merged, joint, thresholds):
             return ""
-        content = write_backup(merged, made_ms_in(content), swaps_in(content)[0], channels)
+        content = write_backup(
+            merged, made_ms_in(content), swaps_in(content)[0], channels, settings_in(content)
+        )
     elif old is not None and old.links:
         # The new file lacks its links, and they may be the only way to some shares.
         write_private(file.with_name(f"{file.name}.{digest(stored).hex()[:8]}.old"), stored)
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
-    if has_old_channels:
-        return f"the backup {file} now has the wallet's present channels; copy it off this device again"
+    if has_old_items:
+        what = "the wallet's present channels" if has_old_channels else "the present suspensions and settings"
+        return f"the backup {file} now has {what}; copy it off this device again"
     if backup.sharing:
         state = "final" if backup.sharing.final else "not final yet"
         return (

@@ -40,7 +40,7 @@ from cluster.protocol.wallets.backup import (
     made_ms_in,
     write_backup,
 )
-from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_channels import channels_in, settings_in
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
@@ -89,6 +89,20 @@ class CopyOutdated(Event, frozen=True):
         return (
             f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
             f"device {self.current_epoch}); make a new copy with `assent backup show`"
+        )
+
+
+class CopyLacksSettings(Event, frozen=True):
+    """An intact copy of a backup lacks this node's present suspensions and settings."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but not this node's present suspensions, chain backends and payers; "
+            "make a new copy on this node with `assent backup show`"
         )
 
 
@@ -238,8 +252,11 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     else:
         original, _ = open_backup(content := export_backup(datadir, name).content)
         check_copy(path, copy, original)
-        if set(channels_in(content)[0]) - set(channels_in(read_user_file(path, max_bytes=MAX_FILE_BYTES))[0]):
+        given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
+        if set(channels_in(content)[0]) - set(channels_in(given)[0]):
             progress(CopyLacksChannels(str(path)))
+        if settings_in(content) not in {b"", settings_in(given)}:
+            progress(CopyLacksSettings(str(path)))
         report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from assent._client.client_device import first_client
 from assent._device.datadir import make_datadir
@@ -10,6 +10,7 @@ from assent._device.recover.client import client_records
 from assent._device.recover.common import RecoveryOptions, part_of_entry
 from assent._device.recover.coordinator import coordinator_records
 from assent._device.recover.events import CompanionRemoved, CompanionRestored
+from assent._device.recover.settings import restored_config
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
@@ -33,6 +34,7 @@ def recover_companions(
     roster: Roster,
     passphrase: bytes,
     backups: Sequence[Read],
+    kept: Mapping[str, Config],
     progress: Progress,
 ) -> tuple[str, ...]:
     """When restoring a node, also restore the coordinator and client that ran on the same device. Return their
@@ -57,7 +59,7 @@ def recover_companions(
             _check_same_party(datadir, identity)
             write_private(datadir.seed_file, seal_seed(seed, passphrase, options.cost))
             continue
-        config = Config(role, entry.name, roster.network)
+        config = restored_config(Config(role, entry.name, roster.network), kept)
         part = part_of_entry(config, seed, entry)
         own_entry(roster, part)
         is_client = role == "client"

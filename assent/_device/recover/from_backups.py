@@ -36,6 +36,7 @@ from assent._device.recover.events import (
     OtherWallets,
     RestoredFromBackups,
 )
+from assent._device.recover.settings import configs_in, restored_config, settings_restored
 from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
@@ -48,10 +49,10 @@ from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
-from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_channels import channels_in, settings_in
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from cluster.signer.node.recovering import recovery_records
+from cluster.signer.node.recovering import newest_settings, recovery_records, settings_records
 
 __all__ = ["RecoveredNode", "recover_from_backups"]
 
@@ -89,9 +90,15 @@ def recover_from_backups(
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
-    files = _backup_files(backup_files, whole)
+    given = (read_user_file(path, max_bytes=MAX_FILE_BYTES) for path in backup_files)
+    settings, sealed = newest_settings(map(settings_in, given), seed.keys(roster.network))
+    records += settings_records(settings, sealed, now_ms())
+    files, kept = _backup_files(backup_files, whole, sealed), configs_in(settings)
+    config = restored_config(config, kept)
     passphrase = prompts.new_passphrase()
-    companions = recover_companions(options, datadir, seed, history, roster, passphrase, backups, progress)
+    companions = recover_companions(
+        options, datadir, seed, history, roster, passphrase, backups, kept, progress
+    )
     if (
         companions and not config.anchor
     ):  # only `assent start` creates companions, and it creates an anchor too
@@ -103,6 +110,7 @@ def recover_from_backups(
         write_private(datadir.backup_file(name), content)
     _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
     _report_next_steps(config, datadir, history.current.number, progress)
+    progress(settings_restored(settings, settings.suspended if settings else (), roster, companions))
     report_incomplete(backups, "node", progress)
     _report_other_wallets(history, entry.identity, backups, progress)
     return RecoveredNode(
@@ -131,13 +139,17 @@ def _wallet_records(
     return records
 
 
-def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, bytes]:
+def _backup_files(paths: Sequence[Path], backups: Sequence[Read], settings: bytes) -> dict[str, bytes]:
     """Return each backup as a file, by wallet name. The node keeps it, and updates it when it is outdated."""
     files = {}
     for path, (backup, wallet) in zip(paths, backups, strict=True):
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
         files[wallet.charter.name] = write_backup(
-            backup, made_ms_in(given), swaps_in(given)[0], channels_in(given)[0]
+            backup,
+            made_ms_in(given),
+            swaps_in(given)[0],
+            channels_in(given)[0],
+            b"" if is_channel_wallet(wallet.charter) else settings,
         )
     return files
 

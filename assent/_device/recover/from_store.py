@@ -20,6 +20,7 @@ from assent._device.recover.common import (
 )
 from assent._device.recover.companions import recover_companions
 from assent._device.recover.events import EpochRestored, NewWordsNeeded, RestoredFromStore, StoreVerified
+from assent._device.recover.settings import configs_in, restored_config, settings_restored
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
@@ -42,11 +43,13 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import UsedRecord, WalletRecord
-from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.log import Body, Head, Record
+from cluster.protocol.records.members import Resumed, SettingsKept, Suspended
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.public_part import PublicPart, own_entry
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import Charter
+from cluster.signer.node.recovering import newest_settings
 
 __all__ = ["RecoveredFromStore", "recover_from_store", "store_location"]
 
@@ -73,10 +76,12 @@ class RecoveredFromStore(Recovered, frozen=True):
 
 @dataclass(slots=True)
 class _Summary:
-    """The records of the roster and its links, and the wallets, that were found in a store."""
+    """The records of the roster and its links, the wallets, suspensions and sealed settings found in a store."""
 
     about_roster: list[Record] = field(default_factory=list)
     wallets: dict[bytes, Charter] = field(default_factory=dict)
+    suspended: set[bytes] = field(default_factory=set)
+    settings: bytes = b""
 
     @property
     def has_solo_wallet(self) -> bool:
@@ -100,6 +105,16 @@ class _Summary:
                 self.about_roster.append(record)
                 if isinstance(entry := read(record), WalletRecord):
                     self.wallets[record.wallet_id] = decode(entry.charter, Charter)
+            elif record.kind in {"suspended", "resumed", "settings-kept"}:
+                self._note(read(record))
+
+    def _note(self, entry: Body) -> None:
+        if isinstance(entry, Suspended):
+            self.suspended.add(entry.member)
+        elif isinstance(entry, Resumed):
+            self.suspended.discard(entry.member)
+        elif isinstance(entry, SettingsKept):
+            self.settings = entry.sealed
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,14 +221,19 @@ def _restore(
     datadir = unused_datadir(options.root, roster.network)
     anchor_path = _checked_anchor(anchor, seed.keys(roster.network), position.end)
     progress(StoreVerified(position.end.height, part.name, roster.network))
-    passphrase = prompts.new_passphrase()
+    settings, _ = newest_settings([summary.settings], seed.keys(roster.network))
+    kept, passphrase = configs_in(settings), prompts.new_passphrase()
     config = Config("node", part.name, roster.network, anchor=anchor_path, state_store=source.location)
-    companions = recover_companions(options, datadir, seed, board.history, roster, passphrase, (), progress)
+    config = restored_config(config, kept)
+    companions = recover_companions(
+        options, datadir, seed, board.history, roster, passphrase, (), kept, progress
+    )
     records, fill = _new_records(summary, options), partial(_fill, datadir, source)
     make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records, fill=fill)
     MarkFile(datadir.path, source.sealer.owner_tag).write(Mark(position.head_version, position.end))
     seed.wipe()
     progress(RestoredFromStore(summary.has_solo_wallet, summary.needs_peers))
+    progress(settings_restored(settings, summary.suspended, roster, companions))
     progress(EpochRestored(board.history.current.number))
     if summary.has_solo_wallet:
         progress(NewWordsNeeded(part.name))

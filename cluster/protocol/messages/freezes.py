@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from msgspec import Meta
+
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Code, Count, Millis, SignedMessage
 
 FREEZE_LIFE_MS = 3_600_000
 """The lifetime of a freeze message, and thus the longest that a coordinator can delay its effect."""
+
+MAX_PASSED = 256
+"""The most freezes that one message passes on."""
 
 
 class FreezeRequest(Extensible, frozen=True):
@@ -36,3 +43,9 @@ class FreezeRelay(Extensible, frozen=True):
 
     kind: Count
     letter: SignedMessage
+
+
+class RunningFreezes(Extensible, frozen=True):
+    """The signed freezes that still run at a node, or from a coordinator, at any node. Only release 14 reads it."""
+
+    freezes: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_PASSED)]

@@ -35,7 +35,7 @@ from cluster.protocol.messages.drills import (
     DrillRequest,
 )
 from cluster.protocol.messages.dry_runs import DryRunRelay, DryRunReply
-from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
+from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.heads import Beats, HeadAsk, HeadRelay, HeadReply, Heartbeat, WalletBeat
 from cluster.protocol.messages.held import (
     HeldAsk,
@@ -215,6 +215,7 @@ class Kind(IntEnum):
     FREEZE = 80
     FREEZE_RELAY = 81
     FREEZE_RECEIPT = 82
+    RUNNING_FREEZES = 89
     HELD_LIST = 100
     HELD_ASK = 101
     HELD_WALLET = 102
@@ -309,7 +310,7 @@ Body = (
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
     | PayeeProposal | PayeeReply | PayeeReport | Payees
     | ClockAsk | ClockReply | ClockRelay
-    | FreezeRequest | FreezeReceipt | FreezeRelay
+    | FreezeRequest | FreezeReceipt | FreezeRelay | RunningFreezes
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
@@ -408,6 +409,9 @@ KINDS: dict[Kind, KindRule] = {
     Kind.FREEZE: _rule(FreezeRequest, 1024, "node person", "a node's own freeze", "the stored receipt"),
     Kind.FREEZE_RELAY: _rule(FreezeRelay, 2 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.FREEZE_RECEIPT: _rule(FreezeReceipt, 1024, "node", "the freeze", "replaces the older one"),
+    Kind.RUNNING_FREEZES: _rule(
+        RunningFreezes, 288 * 1024, "node coordinator", "the freezes", "replaces the older one"
+    ),
     Kind.HELD_LIST: _rule(HeldList, _MEDIUM, "node", "nothing", "replaces the older one"),
     Kind.HELD_ASK: _rule(HeldAsk, _SMALL, "coordinator", "nothing", "the same answer, rate-limited"),
     Kind.HELD_WALLET: _rule(HeldWallet, 120 * 1024, "node", "the wallet", "is ignored"),

@@ -105,3 +105,9 @@ class Resumed(Body, frozen=True):
     """The suspension of `member` at this node ended."""
 
     member: Bytes32
+
+
+class SettingsKept(Body, frozen=True):
+    """This node's suspensions and its device's settings from now on, sealed by its seed, for a recovery."""
+
+    sealed: bytes

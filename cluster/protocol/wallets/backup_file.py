@@ -61,9 +61,13 @@ class _Version(Struct, frozen=True):
 
 
 def write_backup(
-    backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = (), channels: Iterable[bytes] = ()
+    backup: Backup,
+    made_ms: int = 0,
+    swaps: Iterable[bytes] = (),
+    channels: Iterable[bytes] = (),
+    settings: bytes = b"",
 ) -> bytes:
-    """Return a backup as a JSON file. It includes the creation time `made_ms`, `swaps` and `channels`, if given."""
+    """Return a backup as a JSON file. It includes the creation time, swaps, channels and sealed settings given."""
     wallet = backup.read_wallet()
     file = _File(
         format=FORMAT,
@@ -79,7 +83,7 @@ def write_backup(
         checksum=checksum(_encoded(backup)),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
-        channels=channel_lines(channels),
+        channels=channel_lines(channels, settings),
         upgrade=RESHARED_VERSION if backup.sharing else 0,
         epoch=backup.epoch,
         shares=backup.sharing,

@@ -9,18 +9,19 @@ freeze early.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from cluster.protocol.machine.step import Notice
-from cluster.protocol.machine.turn import Turn
+from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relayed
+from cluster.protocol.requests.passed_freezes import PassedFreeze
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.frozen import ONCE_IN_MS, Hold
@@ -49,6 +50,7 @@ class Issued:
     policy_ms: int
     receipts: dict[bytes, FreezeReceipt] = field(default_factory=dict)
     said_ms: int | None = None
+    word: SignedMessage | None = None
 
     def is_over(self, policy_ms: int) -> bool:
         """Return True if the time that was asked for has passed."""
@@ -64,13 +66,16 @@ class FreezeHandler:
         self._judge = judge
         self._wallets = wallets
         self.issued: dict[bytes, Issued] = {}
+        self._words: dict[tuple[bytes, bytes], FreezeReceived] = {}
         self.peers: Mapping[bytes, Peer] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Note, from a log record, that this node asked the other nodes to freeze a wallet."""
+        """Note, from a log record, that this node asked the other nodes to freeze a wallet, or was asked to."""
         if isinstance(entry, FreezeIssued):
             issued = Issued(wallet_id, entry.freeze_id, entry.wanted_ms, entry.policy_ms)
             self.issued[wallet_id] = issued
+        elif isinstance(entry, FreezeReceived):
+            self._words[wallet_id, entry.issuer] = entry
 
     # Owner commands.
 
@@ -179,22 +184,65 @@ class FreezeHandler:
             return "freeze-spent", last, False
         if header.expires_at_ms < turn.now.wall_ms:
             return "freeze-expired", last, False
-        profile = self._judge.profiles.profile_for(header.wallet_id)
-        most_ms = DEFAULT_FREEZE_MS if profile is None else profile.others_freeze_ms
-        until_ms = policy_ms + min(freeze.wanted_ms, most_ms)
-        self._store_freeze(inner, freeze, until_ms, turn)
+        self._store_freeze(
+            inner, freeze, policy_ms, min(freeze.wanted_ms, self.most_ms(header.wallet_id)), turn
+        )
         return "frozen", holds.find(header.wallet_id, header.sender, freeze.freeze_id), True
 
-    def _store_freeze(self, inner: Message, freeze: FreezeRequest, until_ms: int, turn: Turn) -> None:
+    def most_ms(self, wallet_id: bytes) -> int:
+        """Return the longest freeze by another party that this node's policy allows."""
+        profile = self._judge.profiles.profile_for(wallet_id)
+        return DEFAULT_FREEZE_MS if profile is None else profile.others_freeze_ms
+
+    def _store_freeze(
+        self, inner: Message | PassedFreeze, freeze: FreezeRequest, heard_ms: int, left_ms: int, turn: Turn
+    ) -> None:
         wallet_id, issuer = inner.header.wallet_id, inner.header.sender
-        policy_ms = self._judge.budget_time(turn.now)
-        sure = self._judge.clock_vouched
+        until_ms, sure = self._judge.budget_time(turn.now) + left_ms, self._judge.clock_vouched
         entry = FreezeReceived(
-            turn.now.wall_ms, inner.signed, freeze.freeze_id, issuer, policy_ms, until_ms, sure
+            turn.now.wall_ms, inner.signed, freeze.freeze_id, issuer, heard_ms, until_ms, sure
         )
         turn.store(entry, wallet_id)
-        text = f"{self._roster.name_of(issuer)} froze the wallet for {duration(until_ms - policy_ms)}"
+        length = duration(left_ms) if isinstance(inner, Message) else f"{remaining(left_ms)} more"
+        text = f"{self._roster.name_of(issuer)} froze the wallet for {length}"
         turn.notify(Notice(freeze.freeze_id, self._wallets[wallet_id].charter.name, text))
+
+    def adopt(self, freeze: PassedFreeze, turn: Turn) -> bool:
+        """Store a freeze that was passed on, if it still runs and its issuer may freeze. Return True if it is new."""
+        wallet_id, issuer, holds = freeze.header.wallet_id, freeze.header.sender, self._judge.holds
+        if wallet_id not in self._wallets or not self._roster.counts_in(issuer, wallet_id):
+            return False
+        if holds.find(wallet_id, issuer, freeze.body.freeze_id) or (
+            issuer == self._me and wallet_id in self.issued
+        ):
+            return False
+        left_ms, last = (
+            freeze.left_ms(turn.now.wall_ms, self.most_ms(wallet_id)),
+            holds.last_by(wallet_id, issuer),
+        )
+        policy_ms = self._judge.budget_time(turn.now)
+        if not left_ms or (last is not None and policy_ms < last.heard_ms + ONCE_IN_MS):
+            return False
+        # The 30 days count from the signature, or this node would refuse the issuer's next freeze.
+        age_ms = max(0, turn.now.wall_ms - freeze.header.expires_at_ms + FREEZE_LIFE_MS)
+        self._store_freeze(freeze, freeze.body, max(0, policy_ms - age_ms), left_ms, turn)
+        return True
+
+    def running(self, turn: Turn) -> Iterator[SignedMessage]:
+        """Yield the signed freezes that still run here, and this node's own."""
+        policy_ms = self._judge.budget_time(turn.now) if self._words or self.issued else 0
+        for (wallet_id, issuer), entry in self._words.items():
+            hold = self._judge.holds.find(wallet_id, issuer, entry.freeze_id)
+            if hold is not None and hold.left_ms(policy_ms):
+                yield entry.word
+        for issued in self.issued.values():
+            beyond_ms = max(0, issued.wanted_ms - self.most_ms(issued.wallet_id))
+            if (rest_ms := self._rest_ms(issued, turn) - beyond_ms) > 0 and not issued.is_over(policy_ms):
+                body, topic = FreezeRequest(issued.freeze_id, rest_ms), Topic(issued.wallet_id)
+                issued.word = issued.word or turn.write(
+                    topic, Kind.FREEZE, self._me, body, life_ms=FREEZE_LIFE_MS
+                )
+                yield issued.word
 
     def _receipt(self, inner: Message, receipt: FreezeReceipt) -> None:
         """Keep a peer's acknowledgement of this node's latest wallet freeze. Ignore one for any other freeze."""

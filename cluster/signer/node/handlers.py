@@ -50,11 +50,13 @@ from cluster.signer.node.dealing import DealingHandler
 from cluster.signer.node.drills import DrillHandler
 from cluster.signer.node.dry_runs import DryRunHandler
 from cluster.signer.node.freezes import FreezeHandler
+from cluster.signer.node.kept_settings import SettingsKeeper
 from cluster.signer.node.keygen import KeygenHandler
 from cluster.signer.node.members import MemberHandler
 from cluster.signer.node.policies import PolicyHandler
 from cluster.signer.node.rebuilding import HoldingHandler
 from cluster.signer.node.rescue_gate import RescueGate
+from cluster.signer.node.running_freezes import FreezePasser
 from cluster.signer.node.signing import SigningHandler
 from cluster.signer.node.swaps import SwapHandler
 from cluster.signer.node.vault import Vault
@@ -137,10 +139,12 @@ class Handlers:
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
         self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets, self.clocks.ages)
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
+        self._passer = FreezePasser(roster, self.freezes)
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
+        self.settings = SettingsKeeper(vault)
         self._lies = LieWatch(self.members.board)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
@@ -234,6 +238,7 @@ class Handlers:
         route([Kind.TRIAL_RELAY], self._trials.receive)
         route([Kind.MEMBERS], self.members.sync.carry)
         route([Kind.FREEZE_RELAY], self._frozen)
+        route([Kind.RUNNING_FREEZES], self._passer.receive)
         route([Kind.HELD_ASK, Kind.BEATS, Kind.BUNDLE_TOLD, Kind.WALLET_RELAY_REPLY], self._take_body)
 
     def _greeted(self, message: Message, turn: Turn) -> None:
@@ -322,6 +327,7 @@ class Handlers:
         self.chain.apply(entry)
         self.members.apply(entry)
         self.dealing.book.apply(entry)
+        self.settings.apply(entry)
         self._lies.apply(entry)
         if isinstance(entry, WalletRecord):
             self.parts.load_needed([wallet_id])

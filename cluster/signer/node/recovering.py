@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from cluster.errors import ConfigError
 from cluster.protocol.keys.seed import Keys
@@ -12,15 +12,17 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import CopyConfirmed, WalletComplete, WalletRecord
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.members import SettingsKept, Suspended
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.backup import Backup, BackupError, every_wallet
 from cluster.protocol.wallets.origin import as_in
 from cluster.protocol.wallets.scheme import KeygenError, Known
 from cluster.protocol.wallets.wallet import Wallet, known_keys
+from cluster.signer.node.kept_settings import Settings, unsealed_settings
 from cluster.signer.node.vault import Vault
 
-__all__ = ["recovery_records"]
+__all__ = ["newest_settings", "recovery_records", "settings_records"]
 
 
 def recovery_records(
@@ -63,6 +65,20 @@ def recovery_records(
             entries.append(WalletComplete(at_ms, backup.acks))
         records += [note(body, wallet.wallet_id) for body in entries]
     return records
+
+
+def newest_settings(candidates: Iterable[bytes], keys: Keys) -> tuple[Settings | None, bytes]:
+    """Return the newest of the sealed settings that these keys open, also as sealed. Other nodes' do not open."""
+    vault = Vault(keys.secrets, keys.sealing_key())
+    opened = [(settings, sealed) for sealed in candidates if (settings := unsealed_settings(vault, sealed))]
+    return max(opened, key=lambda pair: pair[0].changed_ms) if opened else (None, b"")
+
+
+def settings_records(settings: Settings | None, sealed: bytes, at_ms: int) -> list[Record]:
+    """Return the records that give a node from backups its suspensions again. It can end them as before."""
+    if settings is None:
+        return []
+    return [*(note(Suspended(at_ms, key)) for key in settings.suspended), note(SettingsKept(at_ms, sealed))]
 
 
 def _derive_share(vault: Vault, wallet: Wallet, entry: NodeEntry, known: Known) -> None:

@@ -60,6 +60,7 @@ class OfflineHandler(Part):
             coordinator.people,
             coordinator.policies,
             coordinator.members,
+            coordinator.running_freezes,
             coordinator.payees,
         )
         self._presence = coordinator.presence

@@ -13,6 +13,7 @@ from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
+from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.quorums import from_pools, possible
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
@@ -72,6 +73,7 @@ class Packer:
     people: PeopleHandler
     policies: PolicyForwarder
     members: MemberSync
+    freezes: FreezeKeeper
     payees: PayeeForwarder
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
@@ -132,6 +134,7 @@ class Packer:
             turn,
             with_statements=with_statements,
         )
+        bundled_members.brief_freezes(self.freezes.running(turn.now.wall_ms), bundle_job.nodes[0], turn)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip

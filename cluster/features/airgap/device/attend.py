@@ -7,6 +7,7 @@ from functools import partial
 
 from cluster.errors import StateError
 from cluster.features.airgap.device import changes
+from cluster.features.airgap.device.freezes import warn_of_freezes
 from cluster.features.airgap.device.members import advance_members, obey_links
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun, rejecting_bad_messages
@@ -57,6 +58,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         if run.node.roster.role_of(run.maker) != sender_role:
             raise StateError("the members have just changed; run this command again", code="roster-changed")
         check_shares(run)
+        warn_of_freezes(run, owner)
         _receive(run, owner)
         _advance_keygen(run, owner)
         if run.brought.header.request_id == NO_ID:

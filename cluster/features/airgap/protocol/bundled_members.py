@@ -1,13 +1,15 @@
 """Links, proposals, votes and dealings inside a bundle for an air-gapped signer.
 
 They travel as `MEMBERS` messages, each wrapped in a `POLICY_RELAY`. A signer of an older release skips a relayed
-message that it cannot read, so the coordinator need not know which release the signer runs.
+message that it cannot read, so the coordinator need not know which release the signer runs. Running freezes travel
+as statements too, since only those are skipped without an error on the signer's screen.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -16,7 +18,8 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import READS_COUNTDOWNS, Item, Offer, Store, accept, catalogue
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.messages.codec import Message, encode, open_inner
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.freezes import MAX_PASSED
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.members import (
     MAX_SENT_LINKS,
     MAX_SENT_STATEMENTS,
@@ -32,6 +35,9 @@ ALL_LINKS_BYTES = 16 * 1024
 
 MAX_BYTES = 128 * 1024
 """The most bytes of links and statements in one bundle or answer. Links come first, and copies of wallets last."""
+
+_NO_AUTHOR = bytes(32)
+"""The author of a statement that holds a signed freeze. No board accepts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +61,12 @@ class BundledMembers:
         statements = tuple(statement for part in parts for statement in part.statements)
         omitted = tuple(held for part in parts for held in part.inventory)
         return cls(Offer(links, statements), omitted, any(part.wants_reply for part in parts))
+
+    @property
+    def freezes(self) -> Iterator[SignedMessage]:
+        """The statements that may be signed freezes, which are not verified yet."""
+        named = (one for one in self.offer.statements if one.author == _NO_AUTHOR)
+        return (SignedMessage(one.body, one.signature) for one in islice(named, MAX_PASSED))
 
     def accept_links(self, board: Board, wall_ms: int, store: Store) -> tuple[str, ...]:
         """Verify and store the links that are new, and return why any was left out."""
@@ -97,6 +109,14 @@ def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> No
         body, omitted = replace(part, inventory=omitted, wants_reply=True), ()
         inner = turn.write(Topic(), Kind.MEMBERS, node, body)
         turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, inner))
+
+
+def brief_freezes(freezes: Iterable[SignedMessage], node: bytes, turn: Turn) -> None:
+    """Queue the message that tells the air-gapped signer `node` of these freezes, if there are any."""
+    for part in _in_messages(Statement(_NO_AUTHOR, one.letter, one.signature) for one in freezes):
+        turn.send(
+            Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, turn.write(Topic(), Kind.MEMBERS, node, part))
+        )
 
 
 def _needless(board: Board, node: bytes) -> Iterator[Item]:

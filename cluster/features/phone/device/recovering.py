@@ -26,8 +26,9 @@ from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.backup import BackupError
+from cluster.protocol.wallets.backup_channels import settings_in
 from cluster.signer.judge.profiles import Profiles, Texts
-from cluster.signer.node.recovering import recovery_records
+from cluster.signer.node.recovering import newest_settings, recovery_records, settings_records
 
 __all__ = ["GATEWAY_PORT", "again", "papers_of"]
 
@@ -64,6 +65,8 @@ def again(
     records = roster_records(history, at_ms)
     if node is not None and papers.backups:
         records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
+        sealed_settings = (settings_in(file.encode()) for file in papers.backups)
+        records += settings_records(*newest_settings(sealed_settings, keys), at_ms)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]

@@ -28,7 +28,14 @@ from cluster.protocol.members.dealing_statements import (
 )
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import wrapped
-from cluster.protocol.members.statements import ACKNOWLEDGEMENT, Proposal, Vote, read_statement, statement_id
+from cluster.protocol.members.statements import (
+    ACKNOWLEDGEMENT,
+    Countdown,
+    Proposal,
+    Vote,
+    read_statement,
+    statement_id,
+)
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
@@ -295,7 +302,7 @@ def test_no_mixture_of_honest_statements_about_two_keys_and_two_changes_convicts
         world.change_nodes(world.node_edits("node0", world.new_node(seat)), OPEN, "node0", "node1", "node2")
     history = world.board("node0").history
     stored = (read(r).statement for r in world.seats["coord"].disk if r.kind == "member-statement")
-    said = [one for one in stored if not isinstance(read_statement(one), Proposal | Vote)]
+    said = [one for one in stored if not isinstance(read_statement(one), Proposal | Vote | Countdown)]
     assert {type(read_statement(one)) for one in said} == {Contributed, DealersChosen, Certified, WalletCopy}
     assert not files_of(world, "coord") and not notices(world, "coord")
     own = [one for one in said if one.author in {world.key("node0"), world.key("coord")}]
