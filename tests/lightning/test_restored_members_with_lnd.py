@@ -71,7 +71,7 @@ def test_a_member_restored_from_its_seed_phrase_and_state_store_is_needed_for_a_
         be_paid(world, lnd, 20_000)
         typed = "recover", "--from-store", str(store), "--words-file", str(words), "--kdf-memory", "19"
         cluster.run("cellar", *typed, passphrase=True).need()
-        configure(world, "cellar", f"chain: {btcd.where}\nanchor: {root / 'cellar.anchor'}\n")
+        configure(world, "cellar", f"anchor: {root / 'cellar.anchor'}\n")  # the store has its `chain`
         cluster.start("cellar")
         wait_until_back(world, "cellar")
 
