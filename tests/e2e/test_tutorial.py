@@ -33,6 +33,7 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
 
     three_devices.all_the_way()
     pairing = three_devices.typed["home"]
+    assert three_devices.run("offline", "stop").returncode == 0
     three_devices.begin("home", "regtest", "--port", str(free_port())).see("In another terminal")
     paid = three_devices.people["home"].gives(*small)
     paid.answer("Passphrase: ", "the passphrase of home")
@@ -58,9 +59,9 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     assert unasked.end() == 0, unasked.screen
     assert "assent approve" not in unasked.screen
 
-    screens = re.sub(r"(?<=\(or no\):).*", "", pairing.screen) + paid.screen + screen
+    screens = re.sub(r"(?<=\(or no\):).*", "", pairing.screen) + paid.screen + waiting.screen
     shown = re.findall(
         r"^```(?:text|console)\n(?:\$ [^\n]*\n)?(.*?)^```$", tutorial + readme, re.MULTILINE | re.DOTALL
     )
     assert len(shown) == 5
-    assert fixed_lines("".join(shown)) - fixed_lines(screens) == {"..."}
+    assert fixed_lines("".join(shown)) - fixed_lines(screens) == {"..."}, waiting.screen
