@@ -67,9 +67,10 @@ class Link:
         """Return the next message to the peer. One that has not said what it holds is only asked."""
         sent, room = list[PackedDossier](), _MAX_SENT_BYTES
         for dossier in [] if self.holds is None else self.lacking(offered)[:MAX_SENT]:
-            if room > 0:
-                sent.append(dossier.packed())
-                room -= sum(len(it.letter) + 72 for it in (dossier.signed, *dossier.letters.values()))
+            room -= sum(len(it.letter) + 72 for it in (dossier.signed, *dossier.letters.values()))
+            if room < 0 and sent:
+                break
+            sent.append(dossier.packed())
         holds = tuple(dossier.digest for dossier in offered)
         return Payees(holds, tuple(sorted(self.read)), tuple(sent), not self.is_level(offered))
 
@@ -165,14 +166,15 @@ class PayeeSync:
                 wallet_id,
                 new.name,
             ):
-                is_everywhere = all(
-                    node.identity in other.nodes_in(PayeeState.IN_FORCE) for node in roster.nodes
-                )
-                is_open = other.state(new.made_at_ms) == PayeeState.PENDING and other.replies.get(
-                    self.me, True
-                )
-                return other if is_everywhere or is_open else None
+                return other if self._serves(other, roster, new.made_at_ms) else None
         return None
+
+    def _serves(self, dossier: Dossier, roster: Roster, wall_ms: int) -> bool:
+        """Return True if a proposal is pending, or has reached every node or still can."""
+        if dossier.state(wall_ms) != PayeeState.IN_FORCE:
+            return dossier.state(wall_ms) == PayeeState.PENDING and dossier.replies.get(self.me, True)
+        lacking = {node.identity for node in roster.nodes}.difference(dossier.nodes_in(PayeeState.IN_FORCE))
+        return all(dossier.is_open_at(node) and wall_ms < dossier.proposal.expires_at_ms for node in lacking)
 
     def _waiting(self, wall_ms: int) -> int:
         """Count this machine's proposals that no node reports to have all its consents."""

@@ -12,10 +12,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from hashlib import sha256
 
+from msgspec.structs import replace
+
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner, stored_message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.payees import (
     MAX_PARTIES,
+    Demand,
     PackedDossier,
     PayeeProposal,
     PayeeReply,
@@ -25,7 +28,7 @@ from cluster.protocol.messages.payees import (
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
 from cluster.protocol.requests.payee_proposals import LIFE_MS, check_proposal, proposal_id, rule_in
-from cluster.protocol.requests.policy_changes import may_send
+from cluster.protocol.requests.policy_changes import may_send, roles_of
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 
@@ -101,6 +104,20 @@ class Dossier:
         """Return the reports of the nodes at which the proposal is pending."""
         return [self.reports[node] for node in self.nodes_in(PayeeState.PENDING)]
 
+    def unheard(self, report: PayeeReport) -> list[bytes]:
+        """Return the parties whose consents a node did not have when it signed a receipt."""
+        return [who for who in self.said(yes=True) if who[:8] not in report.consents]
+
+    def expected(self, report: PayeeReport, roster: Roster) -> PayeeReport:
+        """Return a receipt as it will be once its node, which may be off, has received all consents."""
+        unheard = [(roster.node(who) is not None, roles_of(roster, who)) for who in self.unheard(report)]
+
+        def reduced(demand: Demand) -> Demand:
+            given = sum(is_node == demand.of_nodes and demand.role in roles for is_node, roles in unheard)
+            return replace(demand, lacking=max(0, demand.lacking - given))
+
+        return replace(report, demands=tuple(map(reduced, report.demands)))
+
     def state(self, wall_ms: int) -> str:
         """Return the state that most nodes report. A tie counts as pending if that is among the tied states."""
         unended = PayeeState.EXPIRED if self.proposal.expires_at_ms <= wall_ms else PayeeState.PENDING
@@ -116,7 +133,7 @@ class Dossier:
         if who in self.replies or self.proposal.expires_at_ms <= wall_ms or not self.replies[self.proposer]:
             return False
         return any(
-            may_send(rule_in(report, only_lacking=True), roster, who, yes=True)
+            may_send(rule_in(self.expected(report, roster), only_lacking=True), roster, who, yes=True)
             and not any(may_send(rule_in(report), roster, other, yes=False) for other in self.said(yes=False))
             for report in self.receipts()
         )

@@ -40,7 +40,9 @@ def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
     report = dossier.reports.get(node)
     if report is None or report.state != PayeeState.PENDING:
         return []
-    missing = [_who(demand, dossier, roster) for demand in report.demands if demand.lacking]
+    missing = [
+        _who(demand, dossier, roster) for demand in dossier.expected(report, roster).demands if demand.lacking
+    ]
     needs_owner_now = report.needs_owner and report.why != ASKS_LATER
     return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * needs_owner_now))
 
@@ -106,13 +108,14 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, *, wi
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
         return "not received"
     if report is None:
-        return "not received yet; its cooldown begins once it is online, or gets a bundle, and runs 0.14 or later"
+        return "not received yet; its owner must run release 0.14 or later online, or carry a bundle to it"
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
     when = f"on {date(report.due_ms) * with_date}" if report.due_ms else "after its cooldown"
     when = "at once" if 0 < report.due_ms <= wall_ms else when
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
+    act += "; it must be online to receive the latest consents" if dossier.unheard(report) else ""
     missing = ", and ".join(missing_at(dossier, node, roster))
     return f"{missing} must consent; then {act}" if missing else act
 

@@ -113,6 +113,22 @@ def test_a_node_that_was_off_gets_it_all_later_also_after_restarts_and_snapshots
     assert world.listing() == {"node2"}
 
 
+def test_nobody_is_asked_for_more_because_a_node_went_off_before_the_last_consent() -> None:
+    world = SupplierWorld()
+    payee_id = world.propose_payee("ann")
+    world.stop("node2")
+    world.reply(payee_id, "ben")
+    shown = world.seen_by("cara", payee_id)
+    assert (shown.is_asked, shown.missing) == (False, [])
+    assert any(line.startswith("at node2") and "must be online" in line for line in shown.lines)
+    world.wait(COOLDOWN_MS)
+    assert world.propose_payee("cara") == payee_id, (
+        "a repeat proposes nothing while the first can still arrive"
+    )
+    world.wait(30 * DAY_MS)
+    assert world.propose_payee("cara") != payee_id
+
+
 def test_a_client_learns_the_name_months_later_even_from_a_coordinator_that_lost_its_disk() -> None:
     world = SupplierWorld()
     world.add()

@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 from msgspec.structs import replace
 from worlds.audited_worlds import audit_of, blamed
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, SupplierWorld, with_rule
 
-from cluster.protocol.messages.codec import stored_message
+from cluster.io.settings.payees import with_payee
+from cluster.protocol.messages.codec import BadMessage, stored_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import PackedDossier, PayeeReply, PayeeReport
+from cluster.protocol.messages.payees import MAX_WORDS, Demand, PackedDossier, PayeeReply, PayeeReport
 from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_book import MAX_RECENT, PayeeBook
 from cluster.protocol.requests.payee_proposals import LIFE_MS
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.payee_texts import with_proposed
 
 
 def known(world: SupplierWorld) -> int:
@@ -125,6 +133,36 @@ def test_a_proposal_from_the_future_too_long_or_expired_is_never_stored(
 def test_only_owners_and_approvers_propose(shared: SupplierWorld, author: str) -> None:
     shared.push(shared.made_up(author, "ann", "ben")[1])
     assert known(shared) == 0
+
+
+@given(text=st.text(max_size=60) | st.from_regex(r"(wpkh|tr|sh|raw|addr)\([0-9a-f(),/*]{0,40}\)#\w{8}"))
+def test_any_address_or_name_is_refused_or_changes_only_the_list(shared: SupplierWorld, text: str) -> None:
+    profiles = shared.node("node0").policies.profiles
+    for fields in ({"addresses": (text,)}, {"name": text[:60]}):
+        with suppress(BadMessage):
+            [proposal] = PayeeBook().read(
+                shared.made_up("ann", **fields)[1], shared.roster, shared.now.wall_ms
+            )
+            grown = with_proposed(proposal.body, NO_WALLET, profiles, with_payee)
+            assert (
+                profiles.read(grown).digest
+                == profiles.read(Texts(with_payee(COMPANY, "suppliers", ACME))).digest
+            )
+
+
+def test_the_largest_reports_of_a_lying_node_reach_a_screen_as_names_and_dates_only() -> None:
+    world = SupplierWorld()
+    payee_id, dossier = world.made_up("ann")
+    words = ("x" * 64,) * MAX_WORDS
+    demands = tuple(Demand(word, False, 2**31 - 1) for word in words)
+    lie = PayeeReport("pending", "call-this-number", bytes(32), 2**53, 2**43, True, demands, words, words)
+    world.push(replace(dossier, statements=(world.signed("node2", Kind.PAYEE_REPORT, lie, payee_id),)))
+    shown = world.seen_by("ben", payee_id)
+    assert shown.is_asked
+    assert "call-this" not in " ".join(shown.lines)
+    world.reply(payee_id, "ben")
+    world.wait(COOLDOWN_MS)
+    assert world.listing() == world.everyone
 
 
 def test_what_one_proposer_can_make_a_machine_store_is_bounded(shared: SupplierWorld) -> None:
