@@ -53,6 +53,7 @@ from cluster.signer.judge.suspensions import VOID_REQUESTS, Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
 from cluster.signer.judge.timekeeper import Timekeeper
 from policy.budget.book import Book
+from policy.budget.clock import ClockReading
 from policy.judging import tags
 from policy.judging.facts import (
     AgeFacts,
@@ -233,6 +234,9 @@ class PolicyJudge(Timekeeper):
             if (waiting := waiting_payment(profile, facts)) is not None:
                 return waiting
         result = self.with_channels(judge(profile, facts), subject)
+        if replies.is_waiting and result.outcome is Outcome.REFUSE and _may_pass_later(profile, facts, now):
+            text = f"{tags.CHAIN_FRESH}: this node's clock is not confirmed yet; see `assent status`"
+            return Judgement(Decision.WAIT, (tags.CHAIN_FRESH,), profile.digest, (text,))
         booking, decision = result.booking, Decision(int(result.outcome))
         return Judgement(
             decision,
@@ -436,6 +440,14 @@ class PolicyJudge(Timekeeper):
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""
         self._books.add(record, wallet_id)
+
+
+def _may_pass_later(profile: Profile, facts: Facts, now: Now) -> bool:
+    """Return True if only an untrusted clock makes the policy refuse. A refusal would outlast the restart."""
+    if facts.clock is None or not facts.clock.in_doubt:
+        return False
+    confirmed = ClockReading(max(facts.clock.now_ms, now.wall_ms), in_doubt=False)
+    return judge(profile, replace(facts, clock=confirmed)).outcome is not Outcome.REFUSE
 
 
 def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:

@@ -204,7 +204,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.refusals.roles(spend_id),
         )
         owner = reply.word if reply is not None and is_valid else None
-        return Replies(owner, people, wait, peers, self.precedents.refused.concerning(ticket.subject))
+        is_waiting = ticket.judged is not None and ticket.state is State.OPEN
+        return Replies(
+            owner, people, wait, peers, self.precedents.refused.concerning(ticket.subject), is_waiting
+        )
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
