@@ -41,6 +41,8 @@ __all__ = [
 _HEADER = "assent-intent 1"
 _MAX_FILE_BYTES = 64 * 1024
 
+_LEAST_FEE_LIMIT_SATS = 1_000
+
 _FEE_MARGIN = 3
 """The default fee limit is this many times the present fee, since rates rise and a retry may need another coin."""
 
@@ -76,7 +78,7 @@ def drafted_terms(wallet: SyncedWallet, payments: Sequence[tuple[bytes, int]]) -
     assert attempt is not None  # its key is new
     promised = promised_coins(wallet.book, attempt.at_ms)
     coin = min((OutPoint(*outpoint) for outpoint in attempt.inputs), key=promised.__contains__)
-    return coin, _FEE_MARGIN * attempt.fee_sats, coin in promised
+    return coin, max(_LEAST_FEE_LIMIT_SATS, _FEE_MARGIN * attempt.fee_sats), coin in promised
 
 
 def make_intent(

@@ -65,7 +65,7 @@ def intent() -> None:
     "--max-fee",
     default="",
     metavar="AMOUNT",
-    help="Highest acceptable fee, such as 2_000sat (default: three times the present fee).",
+    help="Highest acceptable fee, such as 2_000sat (default: three times the present fee, or 1_000sat).",
 )
 @click.option(
     "--coin",

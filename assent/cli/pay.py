@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.channels.payments.choosing import prefers_invoice
+from assent._client.channels.payments.choosing import Via, prefers_invoice
 from assent._client.payee_names import learn_from_cluster, learn_from_own_node, with_learned_names
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
@@ -83,6 +83,16 @@ __all__ = ["pay"]
     help="Keep the signing request open for 7 days, to leave time for an air-gapped signer.",
 )
 @click.option(
+    "--expires",
+    metavar="DURATION",
+    help="How long it may wait for approvals, such as 3d; at most 7d (default: 24h, or 7d if a policy delays it).",
+)
+@click.option(
+    "--queue",
+    is_flag=True,
+    help="If the coins are reserved by a payment that waits, pay once that one is sent or has ended.",
+)
+@click.option(
     "--dry-run", is_flag=True, help="Show the payment and how each node would decide, without paying."
 )
 @click.option(
@@ -119,6 +129,8 @@ def pay(
     max_fee: str | None,
     provider: str,
     offline: bool,
+    expires: str | None,
+    queue: bool,
     dry_run: bool,
     again: bool,
     key: str | None,
@@ -149,14 +161,17 @@ def pay(
         wait_s = duration_s(wait, "--wait", zero=True)
         inputs, kind = _coins_of(coins), PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
-        order = replace(order, intent=intending_of(intent, signs=sign_intent))
+        order = _waiting(replace(order, intent=intending_of(intent, signs=sign_intent)), expires, queue=queue)
         options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
     is_invoice = bool(provider or via) or max_fee is not None
     read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=is_invoice)
     if is_relayed(call):
         from assent.cli.money.relayed import pay_relayed
 
-        pay_relayed(call, wallet, order, read, payees, wait_s=wait_s, yes=yes, dry_run=dry_run)
+        has_route = bool(provider) or options.via is Via.CHANNEL
+        pay_relayed(
+            call, wallet, order, read, payees, has_route=has_route, wait_s=wait_s, yes=yes, dry_run=dry_run
+        )
         return
     options = options.with_wallet(call, payees)
     confirms, signs = not yes and not dry_run, sign_intent and not dry_run
@@ -174,7 +189,7 @@ def pay(
         is_link = len(order.outputs) == len(order.links) == 1
         way = (
             prefers_invoice(command, order, is_named=bool(wallet))
-            if batch is None and not order.intent
+            if batch is None and not (order.intent or order.life_ms or queue)
             else None
         )
         if way is not None:
@@ -218,6 +233,16 @@ def _read_with_names(
     )
 
 
+def _waiting(order: Order, expires: str | None, *, queue: bool) -> Order:
+    if queue and (order.intent or not order.is_plain):
+        raise UsageError(
+            "give --queue without --all, --coins, --leaf, --offline or an intent, which all fix the coins now",
+            code="invalid-payment",
+        )
+    life_ms = None if expires is None else 1000 * duration_s(expires, "--expires")
+    return replace(order, life_ms=life_ms, may_queue=queue)
+
+
 def _coins_of(text: str) -> frozenset[OutPoint]:
     return frozenset(coin_of(coin.strip(), "--coins") for coin in text.split(",") if coin.strip())
 
@@ -236,9 +261,10 @@ def _pay_asked(
     if not asked.invoice:
         with _naming_forbidden(asked):
             _pay_on_chain(call, command, order, dry_run=dry_run)
-    elif order.leaf or order.again or order.offline:
+    elif order.leaf or order.again or order.offline or order.life_ms or order.may_queue:
         raise UsageError(
-            "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
+            "give a Lightning invoice without --leaf, --offline, --again, --expires or --queue",
+            code="invoice-not-alone",
         )
     else:
         pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)

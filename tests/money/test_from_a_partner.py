@@ -128,7 +128,8 @@ def test_the_partner_is_told_which_commands_need_the_first_device(partner):
         assert run([*words, *AT_NODE]) == 0
         return partner.pocket.capsys.readouterr().out
 
-    assert partner(*RENT, "--offline", fails=3)["error"]["code"] == "wrong-role"
+    for option in (("--offline",), ("--expires", "3d"), ("--queue",)):
+        assert partner(*RENT, *option, fails=3)["error"]["code"] == "wrong-role"
     partner.pocket.fault = Waiting("for an owner")
     waiting = partner.pocket("pay", OTHER, "7_000sat", fails=5)["payment"]["id"]
     assert f"`assent cancel {waiting[:12]}` on the first device" in printed("payments", waiting)

@@ -24,6 +24,7 @@ def partner(home, pocket, provider, monkeypatch):
 
 def test_an_invoice_is_paid_once_and_only_with_its_receipt(partner, pocket, provider):
     text = fresh()
+    assert partner("pay", text, "--via", "channel", fails=3)["error"]["code"] == "wrong-role"
     for _ in range(2):
         waiting = partner("pay", text, "--key", "shop", fails=5)
         assert (waiting["error"]["code"], waiting["outcome"]) == ("awaiting-receipt", "pending")

@@ -53,6 +53,7 @@ def form_batches(ledger: Ledger, authority: Authority, every_s: float, size: int
         records: list[Body] = []
         for group in due:
             members = _instructed(ledger, authority, queue.to_batch(group, max(size, _MOST_AT_ONCE)))
+            members.sort(key=lambda member: member.life_ms or 0)
             for part in _parts(members, size):
                 outputs = sum(len(member.record.outputs) for member in part)
                 rest = group._replace(outputs=outputs, oldest_ms=part[0].record.at_ms)
@@ -133,11 +134,11 @@ def _instructed(ledger: Ledger, authority: Authority, payment_ids: Sequence[byte
 
 
 def _parts(members: Sequence[Payment], size: int) -> Iterator[list[Payment]]:
-    """Split `members` into runs of at most `size` outputs. A larger member stands alone."""
+    """Split `members` into runs of at most `size` outputs and one chosen expiry. A larger member stands alone."""
     part: list[Payment] = []
     outputs = 0
     for member in members:
-        if part and outputs + len(member.record.outputs) > size:
+        if part and (outputs + len(member.record.outputs) > size or member.life_ms != part[0].life_ms):
             yield part
             part, outputs = [], 0
         part.append(member)

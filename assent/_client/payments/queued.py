@@ -75,7 +75,14 @@ class _Drafter:
         change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
         building = replace(terms_of(wallet, terms.rate_kvb, change_index), first_candidates=_FIRST_CANDIDATES)
         selector = Selector(self._coins, building, self._candidates)
-        draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
+        try:
+            draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
+        except ChainError as error:
+            if error.code == "insufficient-funds" and not payment.token and (ahead := self._coins.holders()):
+                error.args = (
+                    f"it waits for the coins that payment {ahead[0].short_id} reserves, or for its change",
+                )
+            raise
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
         self.records += self.drafted[-1], *terms.intent_records(self.drafted[-1])
         self._share.add(payment.token, self.drafted[-1])

@@ -325,7 +325,7 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
         return
     request_id = bytes.fromhex(payment.request_id)
     yield RequestIdentified(request_id)
-    awaited = payment.explanation if payment.status == Status.AWAITING_APPROVAL else ""
+    awaited = payment.explanation if Status(payment.status) is Status.AWAITING_APPROVAL else ""
     for said in held_up:
         if said.decision == "ask" and awaited and not needs_owner(said.codes):
             yield NodeHolds(said.node, decided(Decision.ASK, said.codes))

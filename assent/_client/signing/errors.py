@@ -107,6 +107,8 @@ def _policy_advice(view: SigningView, outputs: Sequence[SpendOutput]) -> str:
         return ""
     if codes == {"policy-intent"}:
         return "; the policies demand a signed intent"
+    if codes == {"policy-wait-expired"}:
+        return "; the policies let this payment wait no longer, whatever its own expiry, so start it again"
     explain = f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused"
     payees = [place(output) for output in outputs if output.address]
     if "policy-destination" not in codes or not payees:

@@ -62,8 +62,8 @@ def _advise(command: PaymentCommand, error: ClusterError, role: Role) -> None:
         return
     make = _make_command(payment, role, command.wallet.book.wallet.network)
     advice = (
-        "on a device that the policy names under `intents`, repeat this command with --sign-intent; "
-        f"on any other, run `{make}` on that device, and add --intent FILE here"
+        "if the policy names this device under `intents`, repeat this command with --sign-intent; "
+        f"otherwise run `{make}` on a device that it names, and add --intent FILE here"
     )
     if role is Role.PAY and payment.stop is not None and payment.record.key:
         advice += f"; either way, add --replaces {payment.short_id} and give a new --key"

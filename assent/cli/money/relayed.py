@@ -64,7 +64,7 @@ def pay_relayed(
     read: Callable[[Network, Labels], PayeeList],
     typed: Sequence[str],
     *,
-    has_route: bool = False,
+    has_route: bool,
     wait_s: int,
     yes: bool,
     dry_run: bool,

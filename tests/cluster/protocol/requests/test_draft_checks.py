@@ -6,7 +6,7 @@ from worlds.world import World
 
 from cluster.errors import ClusterError
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
+from cluster.protocol.requests.draft_checks import check_bump, check_fee, check_payees, read_draft
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 ANN, BEN = Payment(STRANGER, 5_000), Payment(RESCUE, 7_000)
@@ -50,6 +50,13 @@ def test_a_sweep_has_one_payee_and_no_change(wallet):
     assert code_of(check_payees, sweep_to(STRANGER), wanted, everything=True) == ""
     for spend in (sweep_to(RESCUE), draft(wallet, ANN)):
         assert code_of(check_payees, spend, wanted, everything=True) == "draft-mismatch"
+
+
+def test_a_bump_that_is_called_a_sweep_cannot_give_the_change_to_the_payee(wallet):
+    swept = draft(wallet, Payment(STRANGER, 999_100), fee_sats=900, change=None)
+    sweep = draft(wallet, Payment(STRANGER, 999_700), change=None)
+    assert code_of(check_bump, swept, sweep, everything=True) == ""
+    assert code_of(check_bump, swept, draft(wallet, ANN), everything=True) == "draft-mismatch"
 
 
 @pytest.mark.parametrize(
