@@ -88,6 +88,14 @@ class Process:
 
 
 def _not_running(datadir: DataDir, role: str) -> StateError:
+    from cluster.io.storage.peeking import has_read_bundles
+
+    if role == "node" and has_read_bundles(datadir):
+        return StateError(
+            f"{datadir.path} is an air-gapped signer, and its node is not running; `assent pending` and "
+            "`assent offline` work without it, and for this command start `assent run`, which needs no network",
+            code="not-running",
+        )
     command = "assent run" if _is_paired_device(datadir) else f"assent {role} run"
     return StateError(
         f"the {role} of {datadir.path} is not running; start it with `{command}`", code="not-running"

@@ -10,21 +10,23 @@ import click
 
 from assent._client.approver import approver
 from assent._client.approver.approver import OpenRequest, WalletFirstSeen
+from assent._client.approver.payees import list_payees
 from assent._client.signing.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
-from assent.cli.output import Facts, Output, words_table
-from assent.cli.prompts import after_approval, confirmed_by_user
+from assent.cli.inbox.rows import entry_text
+from assent.cli.output import Output, words_table
+from assent.cli.prompts import after_approval
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
-from cluster.errors import Refused
+from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
 
-__all__ = ["answer", "as_person", "report_to_approver", "requests"]
+__all__ = ["answer_request", "as_person", "report_to_approver", "request_facts", "request_text", "requests"]
 
 
 @click.command()
@@ -33,10 +35,10 @@ __all__ = ["answer", "as_person", "report_to_approver", "requests"]
 @click.option("--all", "include_ended", is_flag=True, help="Also list recently refused requests.")
 @person_rescue
 def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
-    """List the payments that wait to be signed. Run this on an approver's device.
+    """List the payments that wait to be signed, and the proposed payees. Run this on an approver's device.
 
     The details shown come from the message that the requesting client signed, so a coordinator cannot alter
-    them.
+    them. `assent pending` also lists changes of policy and members.
 
     \b
     Examples:
@@ -45,13 +47,16 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
     """
     with as_person(call, gatherer) as (connection, roster):
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
-    paragraphs = [call.output.amounts(_text(request, roster)) for request in listed.readable]
+        payees = [] if gatherer else list_payees(connection)
+    paragraphs = [call.output.amounts(request_text(request, roster)) for request in listed.readable]
+    paragraphs += [entry_text(call.output, payee) for payee in payees]
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"
         paragraphs.append(call.output.styled(warning, Level.WARNING))
     call.output.give(
         {
-            "requests": [_facts(request, roster) for request in listed.readable],
+            "requests": [request_facts(request, roster) for request in listed.readable],
+            "payees": payees,
             "unread": [
                 {"id": request_id.hex(), "code": code} for request_id, code in listed.unreadable.items()
             ],
@@ -60,34 +65,21 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
     )
 
 
-def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> None:
-    """Show the payment request whose id starts with `prefix`, and send the approver's decision.
-
-    `yes` selects approval or rejection, and `sure` skips the confirmation prompt. `gatherer`, if set, is the
-    device (NAME=tcp://HOST:PORT) that replaces the coordinator during an emergency sweep.
-    """
-    with as_person(call, gatherer) as (connection, roster):
-        view = approver.find_request(connection, prefix, call.output.report)
-        call.output.talk(_text(OpenRequest.of(connection, view), roster))
-        if (
-            yes
-            and not sure
-            and call.passphrase.asks
-            and not confirmed_by_user("Approve this request? Type yes")
-        ):
-            raise Refused("not approved; nothing was changed", code="not-confirmed")
-        approver.send_reply(connection, view, call.output.report, approve=yes)
-        verdicts = Verdicts(roster)
-        for verdict in verdicts.news(view):
-            call.output.talk(f"  {verdict}")
-        answered = OpenRequest.of(connection, view)
-    _print_reply(call.output, answered, roster, verdicts, approve=yes)
-    approver.check_delivered(view, roster, approve=yes)
+def answer_request(call: Call, connection: PersonConnection, view: RequestView, *, approve: bool) -> None:
+    """Send the approver's decision on a request that they have been shown, and print what comes of it."""
+    roster = connection.person.roster
+    approver.send_reply(connection, view, call.output.report, approve=approve)
+    verdicts = Verdicts(roster)
+    for verdict in verdicts.news(view):
+        call.output.talk(f"  {verdict}")
+    answered = OpenRequest.of(connection, view)
+    _print_reply(call.output, answered, roster, verdicts, approve=approve)
+    approver.check_delivered(view, roster, approve=approve)
     subject = answered.view.subject
     approved = after_approval(
         subject.wallet.charter.name, subject.note, by_channel=subject.is_channel_payment
     )
-    outlook = approved if yes else after_rejection(answered.approvals)
+    outlook = approved if approve else after_rejection(answered.approvals)
     people = [person.name for person in roster.people]
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))
 
@@ -131,7 +123,8 @@ def _print_reply(
     )
 
 
-def _text(request: OpenRequest, roster: Roster) -> str:
+def request_text(request: OpenRequest, roster: Roster) -> str:
+    """Return a request as an approver reads it."""
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
@@ -154,12 +147,14 @@ def _text(request: OpenRequest, roster: Roster) -> str:
     return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
 
 
-def _facts(request: OpenRequest, roster: Roster) -> Facts:
+def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
+    """Return the JSON fields of a request on an approver's device."""
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
     return {
         "id": subject.request_id.hex(),
         "wallet": subject.wallet.charter.name,
+        "txid": subject.spend.txid_hex or None,
         "client": roster.name_of(subject.client),
         "client_of": person.name if person is not None else "",
         "state": view.state,

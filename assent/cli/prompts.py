@@ -15,7 +15,7 @@ def after_approval(wallet: str | None, note: str | None, *, by_channel: bool) ->
     action = "sends the payment through the channels" if by_channel else "broadcasts the payment"
     text = (
         f"once enough nodes approve, the requesting device {action} by itself, "
-        f"as long as `assent run` is running there; `{listing}` shows its status"
+        f"as long as `assent run` is running there; `{listing}` there shows its status"
     )
     if read_note(note or "").text != "rescue":
         return text

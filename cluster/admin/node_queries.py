@@ -61,9 +61,9 @@ class NodeQueries:
         node, judge = self._node, self._judge
         answers: dict[type[requests.Request[Any]] | str, Callable[[Any, Now], Struct]] = {
             requests.GetStatus: self._status,
-            requests.ListPending: self._pending,
+            requests.ListPending: lambda _, now: PendingMatters(self.pending(now)),
             requests.ListOpen: self._open,
-            requests.Find: self._find,
+            requests.Find: lambda request, now: FoundMatters(self.found(request.prefix, now)),
             requests.GetBackup: self._backup,
             requests.ListWallets: lambda _, now: replies.NodeWallets(self._wallets(now)),
             requests.ListGrants: lambda _, now: replies.GrantList(grants_facts(node, judge, now)),
@@ -187,11 +187,10 @@ class NodeQueries:
             self._node, self._judge, self._roster_exact, called(request.wallet, self.keyed_plans())
         )
 
-    def _pending(self, request: requests.ListPending, now: Now) -> PendingMatters:
+    def pending(self, now: Now) -> list[Matter]:
+        """Summarize everything that waits for the owner."""
         questions, policy_ms = self._node.questions(now), self._judge.budget_time(now)
-        return PendingMatters(
-            [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
-        )
+        return [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
         live = self._node.signing.tickets.live()
@@ -199,20 +198,21 @@ class NodeQueries:
             [self._ticket(ticket, now) for ticket in live if ticket.expires_at_ms >= now.wall_ms]
         )
 
-    def _find(self, request: requests.Find, now: Now) -> FoundMatters:
-        prefix, plans, tickets = request.prefix, self._node.keygen.plans, self._node.signing.tickets
+    def found(self, prefix: str, now: Now) -> list[Matter]:
+        """Summarize what has an id that starts with `prefix`. A request is also found by its txid and spend id."""
+        plans, tickets = self._node.keygen.plans, self._node.signing.tickets
         matches = [
             *(self._plan(plan) for key, plan in plans.items() if key.hex().startswith(prefix)),
             *(
                 self._ticket(ticket, now)
                 for key, ticket in tickets.whole.items()
-                if key.hex().startswith(prefix)
+                if key.hex().startswith(prefix) or ticket.subject.has_transaction(prefix)
             ),
             *(self._ticket(trace, now) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
             *shown_at_node(self._node, now.wall_ms, prefix),
             *find_changes(self._node, prefix, self._judge.budget_time(now)),
         ]
-        return FoundMatters(matches[:MAX_FOUND])
+        return matches[:MAX_FOUND]
 
     def _plan(self, plan: WalletProposal, lines: tuple[str, ...] = ()) -> Matter:
         reply_type = CopyAwaited if plan.stage == Stage.MADE else WalletProposed

@@ -34,6 +34,9 @@ from policy.profile.spend_words import Earlier
 from taproot import Spend
 
 if TYPE_CHECKING:
+    from cluster.protocol.requests.phone_requests import PhoneRequest
+
+if TYPE_CHECKING:
     from cluster.admin.answered import Answered
 
 __all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection", "check_member"]
@@ -290,6 +293,12 @@ class PersonConnection(_Connection):
 
         self._answered = self._answered or Answered(self._party.part.identity)
         return self._answered.add(islice(self._party.records, self._answered.count, None))
+
+    def signed_for_service(self, request: PhoneRequest) -> bytes:
+        """Sign a request to the wallet service as this approver."""
+        from cluster.protocol.requests.phone_requests import write_phone_request  # few commands need it
+
+        return write_phone_request(request, self._keys.identity(), self.person.roster)
 
     def replaced_by(self, spend: Spend) -> tuple[Earlier, ...]:
         """Return the spends that this approver approved earlier and that conflict with `spend`."""

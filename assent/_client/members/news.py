@@ -50,7 +50,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         return
     for change in shown.changes:
         text = f"change of members {change.id[:16]} by {change.proposer} is open: {'; '.join(change.lines)}"
-        answer = "answer with `assent member approve` or `assent member refuse`"
+        answer = f"answer with `assent approve {change.id[:16]}` or `assent refuse {change.id[:16]}`"
         if change.needs_answer or not (change.in_force and change.nodes and change.nodes.keys):
             yield News(
                 "member-change-open", text, answer if change.needs_answer else "see `assent member list`"

@@ -191,7 +191,7 @@ def change_waits(change: ChangeShown) -> Waiting:
     missing = "; ".join(change.missing or ())
     text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
     if change.missing_consents:
-        text += f"; to consent, they run `assent policy consent {short_id}`"
+        text += f"; to consent, they run `assent approve {short_id}` on their own devices"
     return Waiting(text, code="policy-change-pending")
 
 

@@ -20,7 +20,7 @@ from cluster.protocol.members.board import Board
 __all__ = ["TerminalNewcomer", "enter", "show_again"]
 
 _FIRST_COMMAND = {
-    "person": "`assent requests` lists the payments to approve",
+    "person": "`assent pending` lists what waits for your answer",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
     "node": "it gets its share by itself, and `assent member list` says when that is done",

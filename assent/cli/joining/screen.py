@@ -24,8 +24,13 @@ from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.pairing import Compare
 from cluster.features.pairing.protocol.plan import ONE_OWNER
 from cluster.features.pairing.protocol.summary import policy_words
+from cluster.io.settings.files import profile_of_texts
 from cluster.process.gateway_config import host_of
+from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.wallets.backup import qr_text
+from cluster.signer.judge.profiles import Texts
+from policy.explaining.prose import explain_profile
 from policy.profile.wording import duration, remaining
 
 __all__ = [
@@ -114,9 +119,32 @@ def _validity(invite: Invite) -> str:
     return remaining(max(1, invite.valid_ms)).removeprefix("about ")
 
 
-def custom_policy_lines(text: str) -> list[str]:
-    """Return another device's policy text as lines to display, escaped and prefixed so they cannot mimic our output."""
-    return [f"{MARK}{one_line(line)}" for line in text.splitlines()]
+def custom_policy_lines(texts: Texts, *, verbose: bool = False) -> list[str]:
+    """Return another device's policy in words, with every destination; `verbose` adds its text.
+
+    Its names are that device's, so each line is escaped and prefixed, and cannot mimic our output.
+    """
+    profile, part, lines = profile_of_texts(texts.text, texts.base, texts.payees), "", list[str]()
+    for sentence in explain_profile(profile):
+        lines += [] if sentence.part == part else [part := sentence.part]
+        lines += textwrap.wrap(
+            sentence.text,
+            WIDTH - len(MARK),
+            initial_indent="  ",
+            subsequent_indent="    ",
+            break_long_words=False,
+        )
+    if destinations := ChangedDestinations(None, profile, "", f"{texts.text}\n{texts.base}"):
+        lines += [
+            "Destinations",
+            *(f"  {line.removeprefix('added; now ')}" for line in destination_lines(destinations)),
+        ]
+    if verbose:
+        lines += [
+            *texts.text.splitlines(),
+            *(["# It extends:", *texts.base.splitlines()] if texts.base else []),
+        ]
+    return [f"{MARK}{one_line(line)}" for line in lines]
 
 
 def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:

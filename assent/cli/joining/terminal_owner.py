@@ -19,6 +19,7 @@ from assent.events import Level
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Seed
+from cluster.signer.judge.profiles import Texts
 
 __all__ = ["TerminalOwner", "ask_for_code"]
 
@@ -120,7 +121,8 @@ class TerminalOwner:
         """
         for name, text in review.custom.items():
             self._talk(f"\n{name}'s policy is not a built-in one. Read all of it:\n", Level.WARNING)
-            click.echo("\n".join(custom_policy_lines(text)), err=True)  # `talk` would convert its amounts
+            words = custom_policy_lines(Texts(text), verbose=self._call.output.verbose)
+            click.echo("\n".join(words), err=True)  # `talk` would convert its amounts
             if not click.confirm(
                 f"\nIs this the policy that you agreed on for {name}?", default=False, err=True
             ):

@@ -14,6 +14,7 @@ from cluster.errors import Refused, one_line
 from cluster.features.pairing.protocol.admission.plan import NodePlan
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import lines
+from cluster.signer.judge.profiles import Texts
 
 __all__ = ["accepts_terms"]
 
@@ -24,8 +25,10 @@ def accepts_terms(call: Call, plan: NodePlan, board: Board) -> bool:
     wallets = {wallet.origin.wallet_id: wallet.origin.name for wallet in edits.wallets}
     for policy, summary in zip(plan.policies, policy_lines(plan.policies, wallets), strict=True):
         talk(f"\nThis node starts with the {one_line(summary)}. Read all of it:\n")
-        text = f"{policy.text}\n# It extends:\n{policy.base}" if policy.base else policy.text
-        click.echo("\n".join(custom_policy_lines(text)), err=True)  # `talk` would convert its amounts
+        words = custom_policy_lines(
+            Texts(policy.text, policy.base, policy.payees), verbose=call.output.verbose
+        )
+        click.echo("\n".join(words), err=True)  # `talk` would convert its amounts
     talk("\n".join(("", "The change will", *(f"  {one_line(line)}" for line in lines(edits, board)), "")))
     change = node_change(board, edits)
     assert change is not None  # the plan is of a change of nodes

@@ -9,39 +9,41 @@ import click
 
 from assent._client.members.boards import catch_up, known_board, known_members
 from assent._client.members.finished_steps import without_finished_steps
-from assent._device.approvals import hex_prefix
 from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
 from assent._device.members.node_changes import Cluster, exit_of, removal_of
-from assent._device.members.reviewing import companions, own_fingerprint, review, successors
+from assent._device.members.reviewing import companions, own_fingerprint, successors
 from assent._device.members.suspending import running_node, suspend_members
-from assent._device.members.voters import check_changeable, signer_of
+from assent._device.members.voters import signer_of
 from assent._device.renewal.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member.add import add
-from assent.cli.member.choosing import change_to_approve
+from assent.cli.member.answering import approve_change, change_prefix, refuse_change
 from assent.cli.member.connect import connect
 from assent.cli.member.old_words import forget_old_words
-from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
+from assent.cli.member.options import (
+    fingerprint_option,
+    spare_option,
+    threshold_option,
+    unreviewed_option,
+    yes_option,
+)
 from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.replace import replace
 from assent.cli.member.screens import (
-    change_text,
     members_text,
-    show_review,
-    warn_if_recovered,
     warn_of_older_releases,
 )
 from assent.cli.member.theft import answer_theft
-from assent.cli.member.voting import acknowledge, as_voter, compare_fingerprint, propose, report_outcome
+from assent.cli.member.voting import as_voter, propose
 from assent.cli.output import words_table
-from assent.cli.owner import confirm, unlock_node
+from assent.cli.owner import unlock_node
 from assent.events import Level
-from cluster.admin.member_checks import change_with, member_named, resumption
+from cluster.admin.member_checks import member_named, resumption
 from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
-from cluster.errors import AuthenticationError, PeerError, Refused, UsageError, one_line
+from cluster.errors import AuthenticationError, PeerError, one_line
 from cluster.process.config import read_config
 
 __all__ = ["member"]
@@ -186,13 +188,7 @@ def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: 
 @member.command()
 @common
 @passphrase_options
-@click.option(
-    "--fingerprint",
-    "words",
-    default="",
-    metavar="WORDS",
-    help="The twelve words on the newcomer's screen (for scripts). Without it, you are asked for two.",
-)
+@fingerprint_option
 @unreviewed_option
 @yes_option
 @_change_id
@@ -210,32 +206,9 @@ def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, y
       assent member approve
       assent member approve 3f9a1c07
     """
-    # A proposer could find another change with the same eight digits, and here nobody would read it.
-    if len(typed_id) < 16 and (yes or not call.passphrase.asks):
-        raise UsageError(
-            "without a confirmation, give all 16 digits of the change's ID from `assent member list`",
-            code="invalid-id",
-        )
-    prefix = _prefix(typed_id)
+    prefix = change_prefix(call, typed_id, approves=True, yes=yes)
     with as_voter(call) as voter:
-        shown = voter.shown()
-        if not any(shown.me in resharing.not_dealt for resharing in shown.resharings):
-            check_changeable(shown)  # a node that has left the roster may still have to deal
-        change, changes = change_to_approve(shown, prefix), voter.board().open
-        call.output.talk(change_text(change, with_advice=False, with_limit=False))
-        if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
-            why = change.void or "it has just been made or withdrawn"
-            raise Refused(f"the change cannot be approved, because {why}", code="member-change-void")
-        show_review(call.output, review(voter, proposal.body.edits))
-        warn_if_recovered(call.output, shown, change.id)
-        if change.adds and (words or change.answer != "approved"):
-            compare_fingerprint(call, voter, change.id, words)
-        voter.accepts_unreviewed = acknowledge(
-            call, voter.board(), proposal.body.edits, is_given=accept_unreviewed
-        )
-        confirm(call, "Approve this change?", "not approved", skip=yes)
-        voter.answer(proposal.id, yes=True)
-        report_outcome(call, voter, change.id, "approved")
+        approve_change(call, voter, prefix, words=words, accept_unreviewed=accept_unreviewed, yes=yes)
 
 
 @member.command()
@@ -251,17 +224,9 @@ def refuse(call: Call, *, typed_id: str) -> None:
     Examples:
       assent member refuse 3f9a1c07
     """
-    prefix = _prefix(typed_id)
+    prefix = change_prefix(call, typed_id, approves=False)
     with as_voter(call) as voter:
-        change = change_with(voter.shown(), prefix)
-        voter.answer(bytes.fromhex(change.id), yes=False)
-        report_outcome(
-            call, voter, change.id, "withdrawn" if change.own and not change.in_force else "refused"
-        )
-
-
-def _prefix(typed_id: str) -> str:
-    return typed_id and hex_prefix(typed_id, "assent member list")
+        refuse_change(call, voter, prefix)
 
 
 @member.command()

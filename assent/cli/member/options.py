@@ -6,6 +6,7 @@ import click
 
 __all__ = [
     "channels_unreviewed_option",
+    "fingerprint_option",
     "spare_option",
     "threshold_option",
     "unreviewed_option",
@@ -13,6 +14,14 @@ __all__ = [
 ]
 
 yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+
+fingerprint_option = click.option(
+    "--fingerprint",
+    "words",
+    default="",
+    metavar="WORDS",
+    help="The twelve words on the newcomer's screen (for scripts). Without it, you are asked for two.",
+)
 
 spare_option = click.option(
     "--spare",

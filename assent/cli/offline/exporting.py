@@ -9,7 +9,7 @@ import click
 
 from assent._client.airgap.bundles import ExportedBundle, export_bundle
 from assent._client.airgap.statements import CarriedStatements
-from assent._device.approvals import hex_prefix
+from assent._device.inbox.request_prefix import request_prefix
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
@@ -55,9 +55,9 @@ def export(
 ) -> None:
     """Export a bundle (a file or QR codes) to carry to an air-gapped signer.
 
-    With ID, the bundle asks the signer to sign that payment request. The first 8 hex digits of the id are
-    enough. If the signer's policy names oracles, the command says whose statements the bundle carries, and warns
-    of any that are missing or disagree.
+    With ID, the bundle asks the signer to sign that payment request. It may be any id of the payment, as for
+    `assent approve`. If the signer's policy names oracles, the command says whose statements the bundle carries,
+    and warns of any that are missing or disagree.
 
     Without ID, the command lists the ids of the open requests. The bundle then carries any pairing steps, key
     generation steps, policy changes, changes of members and new shares that wait for the signer.
@@ -67,7 +67,7 @@ def export(
       assent offline export 3fa85f64 --out /media/usb
       assent offline export 3fa85f64 --qr
     """
-    prefix = hex_prefix(request, "assent offline export") if request else ""
+    prefix = request_prefix(call.locate(), request) if request else ""
     if others and not (to and prefix):
         raise UsageError("--with needs both a request ID and --to", code="missing-option")
     if pairing_relay.is_open(call.locate()):
@@ -82,14 +82,14 @@ def export(
     give_bundle(call, giving, bundle)
 
 
-def check_request_wanted(call: Call, request_prefix: str) -> bool:
+def check_request_wanted(call: Call, prefix: str) -> bool:
     """Raise if the request is for a payment that this device has stopped, so that no signature is completed.
 
     Return True if that payment has already been broadcast.
     """
     from assent._client.airgap.payments import find_wanted
 
-    attempt = find_wanted(call.locate("client"), request_prefix)
+    attempt = find_wanted(call.locate("client"), prefix)
     return attempt is not None and attempt.was_broadcast
 
 

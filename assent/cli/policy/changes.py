@@ -61,7 +61,7 @@ def policy_consent(call: Call, *, change_id: str, yes: bool, payee_files: tuple[
         return
     node = Node(datadir)
     reviewed = review_change(node, _find(node, change_id), payee_files)
-    call.output.talk(change_shown(reviewed.change))
+    call.output.talk(change_shown(reviewed.change, with_advice=False))
     require_payee_files(reviewed.change)
     confirm_consent(call, skip=yes)
     result = consent_to(node, reviewed, owner_signer(call, node)).about

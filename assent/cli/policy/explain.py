@@ -11,10 +11,12 @@ import click
 from msgspec import to_builtins
 
 from assent._client.members.news import members_if_known
-from assent._device.approvals import hex_prefix, only_match
+from assent._device.approvals import only_match
+from assent._device.inbox.at_node import find_at_node
 from assent._device.policies.policies import active_texts, simulate
 from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.inbox.devices import device_kind
 from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.cli.request_rows import people_in, spend_rows_of, status_rows
@@ -103,22 +105,37 @@ def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> li
 
 @click.command("explain")
 @common
+@passphrase_options
 @click.argument("request", metavar="ID")
 def explain_request(call: Call, *, request: str) -> None:
     """Explain this node's verdict on a payment request, rule by rule.
 
-    The output also says what would change the verdict. ID is the request's id, as shown by `assent pending`.
-    Its first 8 hex digits are enough.
+    The output also says what would change the verdict. ID is any id of the payment, as for `assent approve`.
+    An approver's device and a client show each node's verdict instead.
 
     \b
     Examples:
       assent explain 3f9a1c07
     """
-    prefix, output = hex_prefix(request, "assent pending"), call.output
-    node = Node(call.locate())
-    verdict = only_match(node.explain(prefix), prefix, "assent pending")
-    shown = only_match(node.find(verdict.id), prefix, "assent pending")
-    assert isinstance(shown, RequestShown)  # no wallet or policy change has the id of a request
+    match device_kind(call):
+        case "approver":
+            from assent.cli.inbox.approver import explain
+
+            explain(call, request)
+        case "client":
+            from assent.cli.money.payments import show_payments
+
+            show_payments(call, request, "", 0)
+        case _:
+            _explain_at_node(call, request)
+
+
+def _explain_at_node(call: Call, typed_id: str) -> None:
+    node, output = Node(call.locate()), call.output
+    shown = find_at_node(node, typed_id).entry
+    if not isinstance(shown, RequestShown):
+        raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
+    verdict = only_match(node.explain(shown.id), shown.id, "assent pending")
     rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
     people = people_in(members_if_known(node.datadir))
     rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown, people))]

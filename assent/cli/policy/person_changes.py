@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from assent._client.approver.policy_changes import (
@@ -18,8 +19,10 @@ from assent.cli.call import Call
 from assent.cli.people import as_person
 from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
 from assent.events import Level
+from cluster.devices.person_changes import ChangeView
+from cluster.process.device_connection import PersonConnection
 
-__all__ = ["answer_change", "show_changes"]
+__all__ = ["answer_change", "answer_found_change", "show_changes"]
 
 
 def show_changes(call: Call) -> None:
@@ -44,20 +47,35 @@ def answer_change(
     The proposal is shown first. Raise an error if that node has not acknowledged the approver's reply.
     """
     prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
-    with as_person(call) as (connection, roster):
+    confirm = partial(confirm_consent, call, skip=skip_prompt) if consent else None
+    with as_person(call) as (connection, _):
         view = find_change(connection, prefix, call.output.report)
-        if payee_files:
-            payees = read_payee_files(payee_files, connection.datadir.network, view.texts)
-            connection.person.changes.read_with(view.terms.id, payees)
-        change = describe_change(view, connection, roster)
-        call.output.talk(change_shown(change))
-        if consent:
-            require_payee_files(change)
-            confirm_consent(call, skip=skip_prompt)
-        reply_to_change(connection, view, consent=consent)
+        answer_found_change(call, connection, view, confirm=confirm, payee_files=payee_files)
+
+
+def answer_found_change(
+    call: Call,
+    connection: PersonConnection,
+    view: ChangeView,
+    *,
+    confirm: Callable[[], None] | None,
+    payee_files: Sequence[Path],
+) -> None:
+    """Show a change, and consent to it once `confirm` has returned. Without `confirm`, cancel it."""
+    roster, consent = connection.person.roster, confirm is not None
+    if payee_files:
+        payees = read_payee_files(payee_files, connection.datadir.network, view.texts)
+        connection.person.changes.read_with(view.terms.id, payees)
+    change = describe_change(view, connection, roster)
+    call.output.talk(change_shown(change, with_advice=False))
+    if confirm is not None:
+        require_payee_files(change)
+        confirm()
+    reply_to_change(connection, view, consent=consent)
     change_id = view.terms.id.hex()
     facts = {
         "id": change_id,
+        "answer": "approved" if consent else "refused",
         "state": view.state,
         "node": roster.name_of(view.terms.node),
         "heard": view.heard,

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import click
 
+from assent._client.signing.events import date_of
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
@@ -32,7 +34,7 @@ def confirm_consent(call: Call, *, skip: bool) -> None:
     confirm(call, "Consent to this change?", "no consent given", skip=skip)
 
 
-def change_shown(change: ChangeShown) -> str:
+def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
     """Format a proposed policy change for display.
 
     For another node's proposal, the rules that become looser are listed first, so that the reader does not miss
@@ -51,16 +53,24 @@ def change_shown(change: ChangeShown) -> str:
     rows += difference_lines(change.direction, ordered)[1:]
     rows += [f"  {line}" for line in destination_lines(change.destinations or ())]
     if change.more_destinations:
-        rows.append(f"  and {change.more_destinations:_} more destinations from the payee files that you set")
+        where = "your payee files have" if change.own else "`assent approve` lists before it asks"
+        rows.append(f"  and {change.more_destinations:_} more destinations, which {where}")
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
         rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
-    files = change.payee_files_needed or ()
-    rows += [f"  you have not seen {file}; ask the proposer for it" for file in files]
-    options = {"consent": "".join(f" --payee-file {file.name}" for file in files), "cancel": ""}
-    rows += [
-        f"  you may: assent policy {verb} {change.id[:16]}{options.get(verb, '')}"
-        for verb in change.can or ()
-    ]
-    return "\n".join(rows)
+    elif change.earliest_ms is not None:
+        rows += [f"  it needs the consent of {' and '.join(change.needs)}"] if change.needs else []
+        rows.append(f"  it takes effect on {date_of(change.earliest_ms)} at the earliest")
+    return "\n".join([*rows, *(_answer_rows(change) if with_advice else ())])
+
+
+def _answer_rows(change: ChangeShown) -> Iterator[str]:
+    short, can, files = change.id[:16], change.can or (), change.payee_files_needed or ()
+    yield from (f"  you have not seen {file}; ask the proposer for it" for file in files)
+    if "consent" in can:
+        options = "".join(f" --payee-file {file.name}" for file in files)
+        yield f"  to answer: `assent approve {short}{options}` or `assent refuse {short}`"
+    elif "cancel" in can:
+        when = "" if change.earliest_ms is None else f", by {date_of(change.earliest_ms)}"
+        yield f"  to stop it: `assent refuse {short}`{when}"

@@ -63,15 +63,15 @@ class ChangedDestinations:
         files_needed: the new profile's payee files whose use changes, and which this device lacks.
     """
 
-    def __init__(self, old: Profile, new: Profile, old_text: str = "", new_text: str = "") -> None:
-        """Compare two profiles. Their texts, with those of their bases, supply only the names."""
+    def __init__(self, old: Profile | None, new: Profile, old_text: str = "", new_text: str = "") -> None:
+        """Compare two profiles, or list all of a first one. Their texts, with the bases', supply only the names."""
         self._network = new.network
         self._names = _comments(old_text) | _comments(new_text)
         self._files = {
             missing_list(digest): PayeeFileNeeded(_file_name(digest, f"{new_text}\n{old_text}"), digest.hex())
-            for digest in old.missing_payees | new.missing_payees
+            for digest in new.missing_payees | (old or new).missing_payees
         }
-        before, after = dict(_uses(old)), dict(_uses(new))
+        before, after = dict(_uses(old) if old else ()), dict(_uses(new))
         self._rules: list[tuple[bool, str]] = []
         bits = self._compare(before, after)
         needed = (missing_list(digest) for digest in sorted(new.missing_payees))
@@ -81,7 +81,9 @@ class ChangedDestinations:
             script: (uses, "added" if script not in had else "moved" if script in has else "removed")
             for script, uses in bits.items()
         }
-        items = [item for found in (*_ranges(new), *_ranges(old)) for item in _take_runs(found, changes)]
+        items = [
+            item for found in (*_ranges(new), *_ranges(old or new)) for item in _take_runs(found, changes)
+        ]
         items += [_Item(*change, script) for script, change in sorted(changes.items())]
         self._items = sorted(items, key=lambda item: (item.change, item.uses))
 
@@ -174,7 +176,7 @@ def _take_runs(found: DescriptorRange, changes: dict[bytes, tuple[int, str]]) ->
     for change, run in groupby(enumerate(taken, found.first), lambda entry: entry[1]):
         if change is not None:
             indexes = [index for index, _ in run]
-            yield _Item(*change, b"", found.descriptor, f"indexes {indexes[0]} to {indexes[-1]}")
+            yield _Item(change[0], change[1], b"", found.descriptor, f"indexes {indexes[0]} to {indexes[-1]}")
 
 
 def _bounded(rules: list[str]) -> list[str]:

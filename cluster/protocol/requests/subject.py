@@ -86,6 +86,12 @@ class Subject:
         """True if the request orders a payment through channels, for which there is nothing to sign."""
         return self.spend.channel_payment is not None
 
+    def has_transaction(self, digits: str) -> bool:
+        """Return True if the txid or the spend id starts with these hex digits, of which there are at least 8."""
+        return len(digits) >= 8 and any(
+            name.startswith(digits) for name in (self.spend.txid_hex, self.spend_id.hex())
+        )
+
     @property
     def count(self) -> int:
         """The number of messages to sign (signing tasks), one per transaction input."""

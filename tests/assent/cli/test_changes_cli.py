@@ -158,7 +158,7 @@ def test_the_owner_sees_and_cancels_a_change(
         shown = capsys.readouterr().out
         assert f"change {found}" in shown
         assert "still missing: the owner of role1" in shown
-        assert f"assent policy cancel {found[:16]}" in shown
+        assert f"assent refuse {found[:16]}" in shown
         assert run(["status", *AT]) == 0
         status = capsys.readouterr().out
         assert "in force, version 1" in status

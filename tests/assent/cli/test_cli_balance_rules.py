@@ -4,8 +4,8 @@ import pytest
 from worlds.oracles import TENTH, OracleWorld, chain_section
 
 from assent._device.policies.policies import warn_of_pitfalls
-from assent.cli.approvals import _request_rows
 from assent.cli.commands import run
+from assent.cli.inbox.rows import request_rows
 from cluster.admin.node_handler import NodeHandler
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
@@ -18,7 +18,7 @@ NO_SECTION = TENTH.format(chain="")
 def pending_rows(world):
     handler = NodeHandler(world.node(world.asker), encode(world.roster), world.watch.judges[world.asker])
     facts, _ = handler.handle({"do": "pending"}, world.clock(world.asker), world.entropy())
-    return [row for row, _ in _request_rows(facts.pending[0], ())]
+    return [row for row, _ in request_rows(facts.pending[0], ())]
 
 
 def test_pending_shows_the_balance_and_the_share():

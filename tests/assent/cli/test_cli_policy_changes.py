@@ -46,7 +46,7 @@ def test_of_anothers_change_what_loosens_comes_first() -> None:
         "  both: who knows",
         "  tighter: less \\x1b[2J of it (line 3)",
         "  same: other words",
-        "  you may: assent policy cancel abababababababab",
+        "  to stop it: `assent refuse abababababababab`",
     ]
 
 

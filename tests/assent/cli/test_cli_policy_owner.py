@@ -233,7 +233,7 @@ def test_a_bad_history_is_one_line(
         (["policy", "test"], 2, "FILES"),
         (["policy", "shadow"], 2, "exactly one of FILE"),
         (["policy", "shadow", "cases.yaml", "--off"], 2, "exactly one of FILE"),
-        (["explain", "zz"], 2, "at least 8 hex digits"),
+        (["explain"], 2, "ID"),
         (["policy", "explain", "broken.yaml"], 3, "broken.yaml:1"),
     ],
 )

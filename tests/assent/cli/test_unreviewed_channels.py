@@ -9,9 +9,9 @@ from worlds.mainnet_channels import MainnetNodes
 
 from assent._client.channels.setup import make_channel_wallet
 from assent._owner import Node as Owner
-from assent.cli import approvals
 from assent.cli.channel import setup
 from assent.cli.commands import run
+from assent.cli.inbox import node as inbox
 from assent.node import Node
 from cluster.admin.requests import Decide
 from cluster.protocol.messages.codec import encode
@@ -44,6 +44,7 @@ def stage(world):
 
 def node_of(world, kind=Node):
     node = kind.__new__(kind)
+    node.datadir = None
     node._call = lambda request, **more: call(world, "node0", request)
     node._call_as_owner = lambda request, signer: call(world, "node0", request, as_owner=True)
     return node
@@ -71,10 +72,11 @@ def test_python_needs_the_argument(world, kind):
 )
 def test_approve_needs_the_word_or_the_flag(world, monkeypatch, capsys, typed, flag, exit_code):
     monkeypatch.setattr("assent.cli.call.Call.locate", lambda call: None)
-    monkeypatch.setattr(approvals, "read_config", lambda datadir: SimpleNamespace(role="node"))
-    monkeypatch.setattr(approvals, "members_if_known", lambda datadir: None)
-    monkeypatch.setattr(approvals, "owner_signer", lambda call, node: None)
-    monkeypatch.setattr(approvals, "Node", lambda datadir: node_of(world))
+    monkeypatch.setattr("assent.cli.inbox.devices.device_kind", lambda *_: "node")
+    monkeypatch.setattr("assent._device.inbox.at_node.members_if_known", lambda datadir: None)
+    monkeypatch.setattr(inbox, "members_if_known", lambda datadir: None)
+    monkeypatch.setattr(inbox, "owner_signer", lambda call, node: None)
+    monkeypatch.setattr(inbox, "Node", lambda datadir: node_of(world))
     monkeypatch.setattr("sys.stdin.isatty", lambda: typed is not None)
     monkeypatch.setattr("click.prompt", lambda *_, **more: typed)
     assert run(["approve", world.subject.hex(), "--yes", *flag]) == exit_code

@@ -57,11 +57,14 @@ def obey_links(run: SignerRun, owner: Owner) -> None:
         )
 
 
-def ask_about_changes(run: SignerRun, owner: Owner) -> None:
-    """Show each open change, and store the owner's answer. An approval after the delay also signs it."""
+def ask_about_changes(run: SignerRun, owner: Owner, only: bytes = b"") -> dict[bytes, bool]:
+    """Show each open change, or `only` one, and store and return the answers. An approval after the delay signs."""
+    answers = {}
     for change in run.node.members.waiting():
         board = run.node.members.board  # an earlier answer may have made the question needless
         if change.id not in board.open or not needs_approval(board, change, board.me):
+            continue
+        if only not in {b"", change.id}:
             continue
         approved = owner.votes(change, run.now)
         if approved is None:
@@ -71,8 +74,10 @@ def ask_about_changes(run: SignerRun, owner: Owner) -> None:
         except NothingToAnswer as why:
             owner.tell(str(why))
             continue
+        answers[change.id] = approved
         _report_answer(run, change, owner)
         obey_links(run, owner)
+    return answers
 
 
 def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:

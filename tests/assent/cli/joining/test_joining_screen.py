@@ -294,8 +294,8 @@ def test_a_rescue_address_that_only_one_policy_has_makes_that_policy_custom(monk
     server = table(invitation, seats[0])
     make = server.make
 
-    def hiding(parts, commitments):
-        plan = make(parts, commitments)
+    def hiding(*devices):
+        plan = make(*devices)
         first = ready_policy(READY["solo"], "home", decode(plan.roster, Roster), RESCUE)
         return replace(plan, policies=(first, *plan.policies[1:]))
 
@@ -303,7 +303,7 @@ def test_a_rescue_address_that_only_one_policy_has_makes_that_policy_custom(monk
     meet(server, *seats)
     shown = Screen(monkeypatch, False)
     assert not shown.approves(seats[2])
-    assert f"{screen.MARK}  to: {RESCUE}" in shown.text
+    assert f"{screen.MARK}  in rescue (which can take everything):\n{screen.MARK}    {RESCUE}" in shown.text
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,102 @@
+"""The inbox of a running node's owner."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from assent._client.members.news import members_if_known
+from assent._device.approvals import only_match, with_fingerprint
+from assent._device.inbox.found import Found, id_digits, no_open_request, unknown_id
+from assent.node import Node
+from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown
+from cluster.errors import ClusterError, UsageError
+from cluster.process.config import read_config
+
+__all__ = ["NodeInbox", "find_at_node", "inbox_at_node"]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeInbox:
+    """What is open at a node.
+
+    Attributes:
+        pending: the payments, payees, policies and wallets that wait for the owner.
+        member_changes: the changes of members that wait for the owner.
+        others: what waits for other people or for a delay, and which the owner may still refuse.
+    """
+
+    pending: list[Matter]
+    member_changes: list[MemberChange]
+    others: list[Matter]
+    members: MembersShown | None
+
+
+def inbox_at_node(node: Node) -> NodeInbox:
+    """Return everything that the owner of a running node can answer."""
+    pending, members = [with_fingerprint(matter) for matter in node.pending()], members_if_known(node.datadir)
+    asked = {matter.id for matter in pending}
+    requests = [request for request in node.open_requests() if request.decision != "refuse"]
+    listed: list[ChangeShown | PayeeProposed] = [*_payees(node), *node.changes()]
+    proposals = [matter for matter in listed if "cancel" in (matter.can or ())]
+    others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
+    changes = [change for change in (members.changes if members else ()) if change.needs_answer]
+    return NodeInbox(pending, changes, others, members)
+
+
+def _payees(node: Node) -> list[PayeeProposed]:
+    try:
+        return node.payees()
+    except UsageError:  # the process still runs an older release, which knows no proposals
+        return []
+
+
+def find_at_node(node: Node, typed: str) -> Found[Matter | MemberChange]:
+    """Return what an id, its first digits or a payment's key means, in any state. Raise UsageError if unclear.
+
+    The node's own ids come first, so that whoever chooses keys cannot redirect one.
+    """
+    if digits := id_digits(typed):
+        matches: list[Matter | MemberChange] = [*map(with_fingerprint, _current(node.find(digits)))]
+        members = members_if_known(node.datadir)
+        matches += [change for change in (members.changes if members else ()) if change.id.startswith(digits)]
+        if matches:
+            entry = only_match(matches, digits, "assent pending")
+            return Found(entry, entry.id)
+    return _find_payment(node, typed)
+
+
+def _current(matters: list[Matter]) -> list[Matter]:
+    """Leave out the ended requests for a transaction that has been requested again."""
+    requests = [matter for matter in matters if isinstance(matter, RequestShown)]
+    again = {request.txid for request in requests if request.state == "open"} - {None}
+    ended = {request.id for request in requests if request.txid in again and request.state != "open"}
+    return [matter for matter in matters if matter.id not in ended]
+
+
+def _find_payment(node: Node, typed: str) -> Found[Matter]:
+    # Imported late, since approving a request by its own id needs no wallet.
+    from assent._client.payments.request_ids import PaymentRequest, request_at_client
+    from assent._client.relayed.connection import ServiceConnection, shares_a_client
+    from assent._client.relayed.reading import fetch_payments
+
+    client, payment, trouble = node.datadir.beside("client"), None, ""
+    if typed and client.config_file.exists() and read_config(client).role == "client":
+        payment = request_at_client(client, typed)
+    for wallet in node.wallets() if typed and payment is None and shares_a_client(node.datadir) else ():
+        try:
+            payments, _ = fetch_payments(ServiceConnection.open(node.datadir, wallet.name), typed, 0)
+        except ClusterError as error:
+            if error.code == "ambiguous-id":
+                raise
+            if not isinstance(error, UsageError):
+                trouble = str(error)
+            continue
+        payment = PaymentRequest.reported(payments[0])
+        break
+    if payment is None:
+        raise unknown_id(typed, trouble)
+    for matter in node.find(payment.request_id) if payment.request_id else ():
+        if isinstance(matter, RequestShown) and matter.id.startswith(payment.request_id):
+            return Found(matter, matter.id, payment.doubt)
+    raise no_open_request(payment)

@@ -1,0 +1,126 @@
+"""The inbox of an air-gapped signer: what earlier bundles brought, and what its owner has not answered yet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from assent._device.airgap.signer import AirGappedSigner
+from assent._device.approvals import only_match, with_fingerprint
+from assent._device.inbox.at_node import NodeInbox
+from assent._device.inbox.found import id_digits
+from assent._device.policies.reviewing import read_payee_files
+from assent.events import Progress
+from cluster.admin.member_replies import MemberChange
+from cluster.admin.member_verbs import members_at
+from cluster.admin.node_queries import NodeQueries
+from cluster.admin.payee_views import shown_at_node
+from cluster.admin.pending import (
+    ChangeShown,
+    CopyAwaited,
+    Matter,
+    PayeeProposed,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.admin.policies import changes_shown
+from cluster.errors import StateError, UsageError
+from cluster.features.airgap.device.members import ask_about_changes, without_bundle
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import SignerRun
+from cluster.signer.node.owner_commands import Answer, MembersAnswered, NothingToAnswer
+from policy.profile.wording import shown
+
+__all__ = ["SignerInbox"]
+
+
+class SignerInbox:
+    """Lists and answers without a bundle. An answer is stored, and leaves with the reply to the next bundle."""
+
+    def __init__(self, signer: AirGappedSigner, progress: Progress) -> None:
+        self._signer, self._progress = signer, progress
+        self._run: SignerRun = without_bundle(signer.premises)
+
+    def listed(self) -> NodeInbox:
+        """Return what is open, as of the last bundle."""
+        node, judge, now = self._run.node, self._signer.premises.judge, self._run.now
+        pending = [with_fingerprint(matter) for matter in self._queries.pending(now)]
+        asked, members = {matter.id for matter in pending}, members_at(node, judge, now)
+        changes: list[ChangeShown | PayeeProposed] = [
+            *shown_at_node(node, now.wall_ms),
+            *changes_shown(node, judge.budget_time(now)),
+        ]
+        others: list[Matter] = [c for c in changes if "cancel" in (c.can or ()) and c.id not in asked]
+        return NodeInbox(
+            pending, [change for change in members.changes if change.needs_answer], others, members
+        )
+
+    def find(self, typed: str) -> Matter | MemberChange:
+        """Return what an id or its first digits mean. Raise UsageError if that is unclear."""
+        digits, run = id_digits(typed), self._run
+        changes = members_at(run.node, self._signer.premises.judge, run.now).changes
+        matches: list[Matter | MemberChange] = []
+        if digits:
+            matches += [
+                *self._queries.found(digits, run.now),
+                *(c for c in changes if c.id.startswith(digits)),
+            ]
+        if not matches:
+            raise UsageError(
+                f"no bundle has brought anything with the id '{shown(typed, 64)}', and this device knows no payment "
+                "ids or keys; `assent pending` lists what is here",
+                code="unknown-id" if digits else "invalid-id",
+            )
+        return only_match(matches, digits, "assent pending")
+
+    def ask(
+        self, entry: Matter | MemberChange, owner: Owner, payee_files: Iterable[Path] = ()
+    ) -> bool | None:
+        """Ask the owner about a change or a payee as a bundle would, store the answer, and return it.
+
+        Raise StateError for what can be approved only while a bundle is read.
+        """
+        subject, run = bytes.fromhex(entry.id), self._run
+        if isinstance(entry, MemberChange):
+            answers = ask_about_changes(run, owner, subject)
+            self._signer.refresh_backups(self._progress)
+            return answers.get(subject)
+        if isinstance(entry, RequestShown | WalletProposed | CopyAwaited) or (
+            isinstance(entry, ChangeShown) and entry.own
+        ):
+            argument = f" {entry.id[:16]}" if isinstance(entry, RequestShown) else ""
+            raise StateError(
+                f"this can be approved only while its bundle is read; have an online device's owner export one "
+                f"(offline export{argument}), and run `assent offline sign` with it here",
+                code="command-not-applicable",
+            )
+        payees, peers = (
+            read_payee_files(payee_files, self._signer.party.datadir.network),
+            run.node.policies.heard,
+        )
+        question = next((asked for asked in run.node.questions(run.now) if asked.subject == subject), None)
+        if question is None:
+            raise StateError("this no longer waits for your approval", code="command-not-applicable")
+        heard = peers.heard.get(subject)
+        approved = owner.consents(question if heard is None else peers.whole_question(heard, payees))
+        if approved is not None:
+            self._apply(Answer(subject, approved, payees=payees, has_read_all=True))
+        return approved
+
+    def refuse(self, entry: Matter | MemberChange) -> None:
+        """Store the owner's refusal. Raise StateError if it comes too late, or is not this owner's to give."""
+        subject = bytes.fromhex(entry.id)
+        self._apply(
+            MembersAnswered(subject, False) if isinstance(entry, MemberChange) else Answer(subject, False)
+        )
+
+    def _apply(self, answer: Answer | MembersAnswered) -> None:
+        try:
+            self._run.apply_owner_command(answer)
+        except NothingToAnswer as why:
+            raise StateError(str(why), code="command-not-applicable") from None
+
+    @property
+    def _queries(self) -> NodeQueries:
+        party = self._signer.party
+        return NodeQueries(self._run.node, party.roster_exact, self._signer.premises.judge, party.store.read)

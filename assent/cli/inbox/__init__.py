@@ -1,0 +1,1 @@
+"""`assent pending`, `approve` and `refuse` on each kind of device."""

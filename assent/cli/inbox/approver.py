@@ -1,0 +1,138 @@
+"""The inbox in the terminal of an approver."""
+
+from __future__ import annotations
+
+from assent._client.approver.approver import OpenRequest, find_request, list_requests
+from assent._client.approver.payees import reply_to_payee
+from assent._client.members.news import member_news
+from assent._device.inbox.at_approver import ApproverInbox, Entry, Listed, find_at_approver, inbox_at_approver
+from assent._device.inbox.found import Found
+from assent._device.members.voters import ApproverVoter
+from assent.cli.call import Call
+from assent.cli.inbox.reply import Reply
+from assent.cli.inbox.rows import (
+    NOTHING_WAITS,
+    entry_text,
+    member_text,
+    other_request,
+    payee_text,
+    print_others,
+    to_answer,
+)
+from assent.cli.people import answer_request, as_person, request_facts, request_text
+from assent.events import Level
+from cluster.admin.member_replies import MemberChange
+from cluster.admin.pending import PayeeProposed
+from cluster.devices.person_changes import ChangeView
+from cluster.devices.person_requests import RequestView
+from cluster.errors import UsageError
+from cluster.process.device_connection import PersonConnection
+from cluster.protocol.roster.roster import Roster
+
+__all__ = ["answer", "explain", "show"]
+
+
+def show(call: Call, gatherer: str) -> None:
+    """Print what waits for the approver. A rescue's `gatherer` has only requests."""
+    output = call.output
+    with as_person(call, gatherer) as (connection, roster):
+        inbox = _rescues(call, connection) if gatherer else inbox_at_approver(connection, output.report)
+    blocks = [_text(call, entry, roster, gatherer) for entry in inbox.pending]
+    blocks += map(member_text, inbox.member_changes)
+    blocks += [
+        output.styled(f"{entry_id} CANNOT BE READ ({code}): do not approve it", Level.WARNING)
+        for entry_id, code in inbox.unread.items()
+    ]
+    facts = {
+        "pending": [_facts(entry, roster) for entry in inbox.pending],
+        "member_changes": inbox.member_changes,
+        "others": [_facts(entry, roster) for entry in inbox.others],
+        "unread": [{"id": entry_id, "code": code} for entry_id, code in inbox.unread.items()],
+    }
+    output.give(facts, "\n\n".join(blocks) or NOTHING_WAITS)
+    print_others(output, (_other_text(call, entry) for entry in inbox.others))
+    asked = [change.id[:16] for change in inbox.member_changes]
+    for news in member_news(inbox.members):
+        if news.code == "member-change-open" and not any(change_id in news.text for change_id in asked):
+            output.talk(f"note: {news}", Level.WARNING)
+
+
+def answer(call: Call, reply: Reply) -> None:
+    """Show the entry that the approver names, and approve or refuse it."""
+    with as_person(call, reply.gatherer) as (connection, roster):
+        found = _find(call, connection, reply)
+        match found.entry:
+            case RequestView() as view:
+                call.output.talk(request_text(OpenRequest.of(connection, view), roster))
+                reply.confirm(call, found, "Approve this request?")
+                answer_request(call, connection, view, approve=reply.approves)
+            case ChangeView() as change:
+                from assent.cli.policy.person_changes import answer_found_change
+
+                answer_found_change(
+                    call,
+                    connection,
+                    change,
+                    confirm=(lambda: reply.confirm(call, found, "Approve?")) if reply.approves else None,
+                    payee_files=reply.payee_files,
+                )
+            case PayeeProposed() as payee:
+                call.output.talk(payee_text(payee))
+                reply.confirm(call, found, "Have you checked the address with the payee, and do you approve?")
+                _print_payee(call, reply_to_payee(connection, payee.id, consent=reply.approves), reply)
+            case MemberChange():
+                reply.to_members(call, ApproverVoter(connection))
+
+
+def explain(call: Call, typed_id: str) -> None:
+    """Print a request with each node's verdict. Only a node knows the reasons behind its own."""
+    from assent._client.signing.verdicts import Verdicts
+
+    with as_person(call) as (connection, roster):
+        view = find_at_approver(connection, typed_id, call.output.report).entry
+        if not isinstance(view, RequestView):
+            raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
+        request, verdicts = OpenRequest.of(connection, view), Verdicts(roster)
+    rows = [request_text(request, roster), *(f"  {verdict}" for verdict in verdicts.news(view))]
+    facts = {**request_facts(request, roster), "verdicts": verdicts.facts()}
+    call.output.give(facts, call.output.amounts("\n".join(rows)))
+
+
+def _print_payee(call: Call, payee: PayeeProposed, reply: Reply) -> None:
+    word, level = ("approved", Level.APPROVAL) if reply.approves else ("refused", Level.REFUSAL)
+    facts = {"id": payee.id, "answer": word, "state": payee.state, "payee": payee}
+    call.output.give(facts, call.output.styled(f"{word} {payee.id}", level))
+    call.output.talk(payee_text(payee))
+
+
+def _find(call: Call, connection: PersonConnection, reply: Reply) -> Found[Entry]:
+    if not reply.gatherer:
+        return find_at_approver(connection, reply.typed_id, call.output.report)
+    view = find_request(connection, reply.typed_id, call.output.report)
+    return Found(view, view.subject.request_id.hex())
+
+
+def _rescues(call: Call, connection: PersonConnection) -> ApproverInbox:
+    listed = list_requests(connection, call.output.report, include_ended=False)
+    unread = {request_id.hex(): code for request_id, code in listed.unreadable.items()}
+    return ApproverInbox([*listed.readable], [], [], unread, None)
+
+
+def _text(call: Call, entry: Listed, roster: Roster, gatherer: str) -> str:
+    if not isinstance(entry, OpenRequest):
+        return entry_text(call.output, entry)
+    how = to_answer(entry.view.subject.request_id.hex(), entry.view.expires_at_ms)
+    return f"{call.output.amounts(request_text(entry, roster))}\n{how}{', with the same --rescue' if gatherer else ''}"
+
+
+def _other_text(call: Call, entry: Listed) -> str:
+    if not isinstance(entry, OpenRequest):
+        return entry_text(call.output, entry)
+    subject = entry.view.subject
+    return other_request(
+        subject.request_id.hex(), subject.spend.sent_sats, entry.approvals, entry.view.expires_at_ms
+    )
+
+
+def _facts(entry: Listed, roster: Roster) -> object:
+    return {"kind": "request", **request_facts(entry, roster)} if isinstance(entry, OpenRequest) else entry

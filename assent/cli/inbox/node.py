@@ -1,0 +1,151 @@
+"""The inbox in the terminal of a running node."""
+
+from __future__ import annotations
+
+import click
+
+from assent._client.members.news import member_news, members_if_known
+from assent._device.approvals import approve_matter, check_approval
+from assent._device.inbox.at_node import find_at_node, inbox_at_node
+from assent._device.inbox.found import Found
+from assent.cli.call import Call
+from assent.cli.inbox.reply import Reply
+from assent.cli.inbox.rows import matter_rows, payee_text, print_inbox
+from assent.cli.output import Output
+from assent.cli.owner import owner_signer
+from assent.cli.prompts import after_approval
+from assent.cli.request_rows import after_rejection, approval_rows, people_in, spend_rows_of
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.member_replies import MemberChange
+from cluster.admin.pending import (
+    Approvals,
+    ChangeShown,
+    DecisionResult,
+    Matter,
+    PayeeProposed,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.process.lending import stored_token
+
+__all__ = ["answer", "show"]
+
+
+def show(call: Call) -> None:
+    """Print what waits for the node's owner."""
+    inbox = inbox_at_node(Node(call.locate()))
+    print_inbox(call.output, inbox)
+    asked = [change.id[:16] for change in inbox.member_changes]
+    for news in member_news(inbox.members):
+        if not any(change_id in news.text for change_id in asked):
+            call.output.talk(f"note: {news}", Level.WARNING)
+
+
+def answer(call: Call, reply: Reply) -> None:
+    """Show the entry that the owner names, and approve or refuse it."""
+    node = Node(call.locate())
+    found = find_at_node(node, reply.typed_id)
+    if isinstance(found.entry, MemberChange):
+        from assent.cli.member.voting import as_voter
+
+        with as_voter(call) as voter:
+            reply.to_members(call, voter)
+    elif not reply.approves:
+        _refuse(call, node, found.entry)
+    elif isinstance(found.entry, ChangeShown):
+        _consent(call, node, found.entry, reply)
+    else:
+        _approve(call, node, Found(found.entry, found.id, found.doubt), reply)
+
+
+def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None:
+    matter, number, interactive = found.entry, reply.number, call.passphrase.asks
+    for text, level in matter_rows(matter, people_in(members_if_known(node.datadir))):
+        call.output.talk(text, level)
+    is_wallet = isinstance(matter, WalletProposed)
+    reply.confirm(
+        call, found, "Does every other owner see the same fingerprint?" if is_wallet else "Approve?"
+    )
+    if interactive and isinstance(matter, RequestShown) and matter.number and not number:
+        number = click.prompt("Number shown on the requesting device", err=True).strip()
+    is_accepted = isinstance(matter, WalletProposed) and _acknowledge(
+        call, matter, is_given=reply.accept_unreviewed
+    )
+    result = approve_matter(
+        node,
+        matter,
+        number,
+        get_token=lambda: stored_token(node.datadir) if interactive else b"",
+        get_signer=lambda: owner_signer(call, node),
+        accept_unreviewed=is_accepted,
+    )
+    approvals = _approvals_now(node, matter)
+    _print_result(call.output, result, approvals, "approved", Level.APPROVAL)
+    check_approval(result)
+    if isinstance(matter, RequestShown):
+        outlook = after_approval(matter.wallet, matter.note, by_channel=matter.channel_payment is not None)
+        call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))
+
+
+def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
+    from assent._device.policies.reviewing import consent_to, require_payee_files, review_change
+    from assent.cli.policy.shown import change_shown
+
+    reviewed = review_change(node, change, reply.payee_files)
+    call.output.talk(change_shown(reviewed.change, with_advice=False))
+    require_payee_files(reviewed.change)
+    reply.confirm(call, Found(change, change.id), "Approve?")
+    result = consent_to(node, reviewed, owner_signer(call, node))
+    _print_result(call.output, result, None, "approved", Level.APPROVAL, reviewed.change)
+
+
+def _refuse(call: Call, node: Node, matter: Matter) -> None:
+    if isinstance(matter, RequestShown):
+        call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
+    result, approvals = node.refuse(matter.id), _approvals_now(node, matter)
+    _print_result(call.output, result, approvals, "refused", Level.REFUSAL)
+    if isinstance(matter, RequestShown):
+        call.output.talk("\n".join([*_answer_rows(node, approvals), after_rejection(approvals)]))
+
+
+def _acknowledge(call: Call, wallet: WalletProposed, *, is_given: bool) -> bool:
+    # Imported late: approving a payment needs none of it.
+    from assent.cli.unreviewed import acknowledge_channels
+    from cluster.protocol.messages.codec import decode
+    from cluster.protocol.wallets.charter import Charter
+
+    return acknowledge_channels(call, decode(bytes.fromhex(wallet.charter), Charter), is_given=is_given)
+
+
+def _approvals_now(node: Node, matter: Matter) -> Approvals | None:
+    """Return who has answered a request by now, or None if the node does not say."""
+    if not isinstance(matter, RequestShown) or matter.approvals is None:
+        return None
+    return next((found.approvals for found in node.find(matter.id) if isinstance(found, RequestShown)), None)
+
+
+def _answer_rows(node: Node, approvals: Approvals | None) -> list[str]:
+    return approval_rows(approvals, people_in(members_if_known(node.datadir))) if approvals else []
+
+
+def _print_result(
+    output: Output,
+    result: DecisionResult,
+    approvals: Approvals | None,
+    answer: str,
+    level: Level,
+    change: ChangeShown | None = None,
+) -> None:
+    matter = result.about
+    current = matter.decision if isinstance(matter, RequestShown) else matter.state
+    facts: dict[str, object] = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
+    if approvals is not None:
+        facts["approvals"] = approvals
+    if change is not None:
+        facts["destinations"] = change.destinations or []
+    if isinstance(matter, PayeeProposed):
+        facts["payee"] = matter
+    output.give(facts, output.styled(f"{answer} {matter.id}", level))
+    if isinstance(matter, PayeeProposed):
+        output.talk(payee_text(matter))

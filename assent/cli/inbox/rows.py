@@ -1,0 +1,137 @@
+"""The text of the inbox's entries. Each ends with what the reader can do, and by when."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from assent._client.signing.events import date_of, still_text
+from assent._device.inbox.at_node import NodeInbox
+from assent.cli.member.screens import change_text
+from assent.cli.output import Output, words_table
+from assent.cli.policy.shown import change_shown
+from assent.cli.request_rows import people_in, spend_rows_of, status_rows
+from assent.events import Level
+from cluster.admin.member_replies import MemberChange
+from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown, WalletProposed
+from cluster.errors import one_line
+from policy.profile.wording import sats, share
+
+__all__ = [
+    "NOTHING_WAITS",
+    "entry_text",
+    "matter_rows",
+    "member_text",
+    "other_request",
+    "payee_text",
+    "print_inbox",
+    "print_others",
+    "to_answer",
+]
+
+NOTHING_WAITS = "nothing waits for you"
+
+
+def to_answer(entry_id: str, until_ms: int | None = None) -> str:
+    """Return the line that says how to answer an entry, and by when."""
+    when = "" if until_ms is None else f", by {date_of(until_ms)}"
+    return f"  to answer: `assent approve {entry_id[:16]}` or `assent refuse {entry_id[:16]}`{when}"
+
+
+def print_inbox(output: Output, inbox: NodeInbox, *, approves_requests: bool = True) -> None:
+    """Print a node's inbox. An air-gapped signer approves requests and wallets only with their bundle."""
+    people = people_in(inbox.members)
+    blocks = [
+        entry_text(output, matter, people, approves_requests=approves_requests) for matter in inbox.pending
+    ]
+    text = "\n\n".join((*blocks, *map(member_text, inbox.member_changes)))
+    facts = {"pending": inbox.pending, "member_changes": inbox.member_changes, "others": inbox.others}
+    output.give(facts, text or NOTHING_WAITS)
+    print_others(
+        output,
+        [
+            other_request(matter.id, matter.sent_sats or 0, matter.approvals, matter.expires_at_ms)
+            if isinstance(matter, RequestShown)
+            else entry_text(output, matter, people)
+            for matter in inbox.others
+        ],
+    )
+
+
+def print_others(output: Output, blocks: Iterable[str]) -> None:
+    """Print what needs no approval from the reader, who may still stop it."""
+    if text := "\n\n".join(blocks):
+        output.talk(f"\nOpen, and not waiting for your approval:\n\n{text}")
+
+
+def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, expires_at_ms: int) -> str:
+    """Return the short form of a request that waits for others."""
+    still = still_text(approvals.still) if approvals and approvals.still else ""
+    rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {date_of(expires_at_ms)}"]
+    rows += [f"  still needed: {still}"] if still else []
+    short = request_id[:16]
+    return "\n".join([*rows, f"  `assent explain {short}` shows it, and `assent refuse {short}` rejects it"])
+
+
+def payee_text(payee: PayeeProposed) -> str:
+    """Return a proposed payee, without how to answer it."""
+    return "\n".join(text for text, _ in matter_rows(payee, ()))
+
+
+def member_text(change: MemberChange) -> str:
+    """Return a change of members that waits for the reader."""
+    return f"{change_text(change, with_advice=False)}\n{to_answer(change.id)}"
+
+
+def entry_text(
+    output: Output, matter: Matter, people: Collection[str] = (), *, approves_requests: bool = True
+) -> str:
+    """Return an entry of a list, with how to answer it."""
+    rows = [output.styled(output.amounts(text), level) for text, level in matter_rows(matter, people)]
+    if isinstance(matter, PayeeProposed) and "consent" in matter.can:
+        rows.append(to_answer(matter.id, matter.expires_at_ms))
+    elif isinstance(matter, PayeeProposed) and matter.can:
+        when = "" if matter.takes_effect_at_ms is None else f", by {date_of(matter.takes_effect_at_ms)}"
+        rows.append(f"  to stop it: `assent refuse {matter.id[:16]}`{when}")
+    elif isinstance(matter, RequestShown | WalletProposed) and approves_requests:
+        rows.append(to_answer(matter.id, matter.expires_at_ms))
+    elif isinstance(matter, RequestShown | WalletProposed):
+        rows.append(f"  to answer: `assent offline sign` with its bundle, by {date_of(matter.expires_at_ms)}")
+    return "\n".join(rows)
+
+
+def matter_rows(matter: Matter, people: Collection[str]) -> list[tuple[str, Level]]:
+    """Return the lines that describe a request, wallet, payee or policy change, each with its colour level."""
+    if isinstance(matter, ChangeShown):
+        return [(change_shown(matter), Level.INFO)]
+    rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
+    if isinstance(matter, RequestShown):
+        return rows + request_rows(matter, people)
+    rows += [(f"  {one_line(line)}", Level.INFO) for line in matter.lines]
+    if isinstance(matter, WalletProposed) and matter.words:
+        rows.append((words_table(matter.words), Level.INFO))
+    return rows
+
+
+def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
+    """Return the lines that describe a request at a node, each with its colour level."""
+    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
+    rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
+    rows += [*spend_rows_of(request), *_balance_rows(request)]
+    rows += [f"  match words: {request.match_words}"] if request.match_words else []
+    rows += status_rows(request, people)
+    level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
+    reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
+    return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
+
+
+def _balance_rows(request: RequestShown) -> list[str]:
+    """Show the balance that the policy used, and the share of it that leaves, rounded up as the policy does."""
+    if (balance := request.balance) is None:
+        return []
+    least, most = ("at least ", "at most ") if balance.is_lower_bound else ("", "")
+    source = "the oracles" if balance.from_oracles else "the backend"
+    row = f"  balance: {least}{sats(balance.sats)} according to {source}"
+    if balance.sats > 0:
+        leaving_sats = (request.sent_sats or 0) + (request.fee_sats or 0)
+        row += f"; with its fee this takes {most}{share(-(-leaving_sats * 10_000 // balance.sats))}"
+    return [row]
