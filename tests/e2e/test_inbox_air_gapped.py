@@ -23,7 +23,6 @@ def typed(devices: Devices, name: str, *words: str, answers: tuple[str, ...] = (
         at.answer(r"\[later\]: ", answer)
     assert at.end() == exits, at.screen
     assert name != "offline" or advised(at.screen) <= WORKS["signer"], at.screen
-    print(f"--- {name}: assent {' '.join(words)}\n{at.screen}")
     return at.screen
 
 
@@ -64,4 +63,12 @@ def test_a_postponed_consent_is_given_or_refused_in_the_inbox(tmp_path):
         typed(devices, "offline", "refuse", short)
         round_trip()
         assert changes(devices) == []
+        removal = re.findall(
+            r"proposed (\w{16})", typed(devices, "home", "member", "remove", "phone-client", "--yes")
+        )[0]
+        round_trip("later")
+        assert f"`assent approve {removal}`" in typed(devices, "offline", "pending")
+        assert f"approved {removal}" in typed(devices, "offline", "approve", removal, answers=("yes",))
+        round_trip()
+        assert json.loads(devices.run("home", "member", "list", "--json").stdout)["epoch"] == 2
         assert "`assent pending`" in devices.run("offline", "status").stderr

@@ -26,7 +26,8 @@ WORKS = {
 
 _COMMAND = re.compile(r"\bassent ([a-z]+)(?: ([a-z]+))?")
 _ELSEWHERE = re.compile(
-    r"\bthere\b|\b(?:they|to) run\b|\bowners? (?:\w+ )?run\b|\bon (?:the first device|a node|an online|their|each|\{)"
+    r"\bthere\b|\b(?:they|to) run\b|\bowners? (?:\w+ )?run\b|\ban online device and run\b"
+    r"|\bon (?:the first device|a node|an online|their|each|\{)"
 )
 
 
