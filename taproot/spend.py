@@ -215,6 +215,11 @@ class Spend(Struct, frozen=True, dict=True):
         """The outputs that leave the wallet."""
         return tuple(output for output in self.outputs if output.path is None)
 
+    @cached_property
+    def paid(self) -> frozenset[tuple[bytes, int]]:
+        """The payee and amount of each output that leaves the wallet."""
+        return frozenset((output.payee, output.amount_sats) for output in self.outputs_to_others)
+
     @property
     def change_outputs(self) -> tuple[SpendOutput, ...]:
         """The outputs that pay the wallet itself, on either branch."""

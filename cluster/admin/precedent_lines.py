@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from cluster.protocol.messages.kinds import Decision
@@ -23,6 +24,7 @@ from cluster.protocol.requests.precedents import (
     payments_in,
 )
 from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, people_in, refusals_in, repeat_in
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import place, sats
 from taproot import Spend, SpendOutput
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
 
 __all__ = ["precedents_at_approver", "precedents_at_node"]
 
-_MAX_REPEATS = 3
+_MAX_REPEATS, _MAX_OPEN = 3, 16
 
 _MAX_SEARCHED = 16
 """Up to so many scripts, searching a stored request for them is cheaper than parsing it."""
@@ -62,8 +64,8 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
         for one in known.repeated(subject, wall_ms)
         if one.how == "signed" or not any(r.payments for r in known.refused.of_spend(node.me, one.spend_id))
     ]
-    waiting = (other for other in tickets.live() if other.judgement.decision is not Decision.REFUSE)
-    earlier += (Precedent.open(other.subject, other.made_at_ms) for other in waiting)
+    waiting = (other.subject for other in tickets.live() if other.judgement.decision is not Decision.REFUSE)
+    earlier += _open_alike(subject.spend, waiting, wall_ms)
     codes = {name: verdict.codes for name, verdict in ticket.votes.verdicts(wall_ms).items()}
     codes[node.roster.name_of(node.me)] = ticket.judgement.reports
     screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms)
@@ -83,11 +85,17 @@ def precedents_at_approver(person: Person, view: RequestView, answered: Answered
     waiting = (
         one for one in person.views.values() if one.state not in _ENDED and one.expires_at_ms > wall_ms
     )
-    earlier += (Precedent.open(other.subject, wall_ms) for other in waiting)
+    earlier += _open_alike(spend, (other.subject for other in waiting), wall_ms)
     name_of = person.roster.name_of
     codes = {name_of(key): seen.verdict.codes for key, seen in view.nodes.items() if seen.verdict is not None}
     screen = _Screen(spend, person.roster, answered.me, codes, wall_ms)
     return [*screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
+
+
+def _open_alike(spend: Spend, waiting: Iterable[Subject], wall_ms: int) -> Iterator[Precedent]:
+    """Yield the first waiting requests with one of the spend's payments. A list asks this for each of hundreds."""
+    alike = (other for other in waiting if not spend.paid.isdisjoint(other.spend.paid))
+    return (Precedent.open(other, wall_ms) for other in islice(alike, _MAX_OPEN))
 
 
 def _related(

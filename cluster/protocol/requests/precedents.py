@@ -63,7 +63,8 @@ class Precedent(Struct, frozen=True):
 
     def repeated_by(self, spend: Spend) -> list[SpendOutput]:
         """Return the outputs of `spend` with the same payee and amount, or none if only one of the two can be paid."""
-        payments = set(self.payments)
+        if not (payments := spend.paid.intersection(self.payments)):
+            return []
         same = [output for output in paid_outputs(spend) if (output.payee, output.amount_sats) in payments]
         return same if same and set(self.coins).isdisjoint(coins_in(spend)) else []
 

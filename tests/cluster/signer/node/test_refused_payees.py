@@ -1,5 +1,7 @@
 """An approver's rejection covers the payees for a week, however the payment is drafted again."""
 
+from types import SimpleNamespace
+
 import pytest
 from worlds import swaps
 from worlds.air_gapped import SafeWorld, needing
@@ -8,7 +10,8 @@ from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
 from worlds.spends import RESCUE, STRANGER, sweep
 from worlds.wire import honest
 
-from cluster.admin.precedent_lines import precedents_at_node
+from assent._device.airgap.signer import AirGappedSigner
+from assent.cli.offline.prompts import OwnerPrompts
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.node import refused_payees
@@ -155,14 +158,16 @@ def test_an_air_gapped_signer_that_never_saw_the_rejection_is_warned():
     for name in ("ann", "bob"):
         world.says(name, again.subject.request_id, True)
     world.run(ms=3_000)
-    keeper, seen = world.keepers["node2"], []
-    keeper.shown = lambda ticket, _: seen.extend(
-        precedents_at_node(keeper.visit.node, ticket, ticket.made_at_ms)
+    keeper, screen = world.keepers["node2"], []
+    output = SimpleNamespace(talk=lambda text, *level: screen.append(text))
+    party = SimpleNamespace(need_roster=lambda: world.roster)
+    keeper.shown = lambda *shown: OwnerPrompts(output, AirGappedSigner(party, keeper.visit.premises)).shown(
+        *shown
     )
     world.round_trip(again)
-    assert [line.partition(" at ")[0] for line in seen] == [
-        "REFUSED BEFORE: ann refused 40_000sat to this payee"
-    ]
+    [warning] = [line for line in screen if "REFUSED BEFORE" in line]
+    assert warning.startswith("  REFUSED BEFORE: ann refused 40_000sat to this payee at ")
+    assert world.is_paid(again)
 
 
 def test_it_binds_only_where_her_rejection_counts():
