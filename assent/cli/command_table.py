@@ -65,7 +65,7 @@ GROUPS = {
     },
     "Policies and approvals": {
         "policy": Entry("policy.in_force:policy", "Show, test and change a node's policy."),
-        "explain": Entry("policy.explain:explain_request", "Explain the verdict on a payment."),
+        "explain": Entry("explain:explain_request", "Explain the verdict on a payment."),
         "requests": Entry("people:requests", "List the open signing requests (on an approver's device)."),
         "grant": Entry("grant:grant", "Pre-approve payments to a payee, up to a limit and date."),
         "intent": Entry("intent:intent", "Sign a payment's details in advance, if a policy requires it."),

@@ -13,7 +13,7 @@ from assent._client.approver.approver import OpenRequest, WalletFirstSeen
 from assent._client.approver.payees import list_payees
 from assent._client.signing.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
-from assent.cli.inbox.rows import entry_text
+from assent.cli.entry_rows import payee_entry
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import after_approval
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
@@ -49,7 +49,7 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
         payees = [] if gatherer else list_payees(connection)
     paragraphs = [call.output.amounts(request_text(request, roster)) for request in listed.readable]
-    paragraphs += [entry_text(call.output, payee) for payee in payees]
+    paragraphs += map(payee_entry, payees)
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"
         paragraphs.append(call.output.styled(warning, Level.WARNING))

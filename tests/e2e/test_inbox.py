@@ -11,6 +11,7 @@ from worlds.advice import WORKS, advised
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
+from assent._device.inbox.request_prefix import request_prefix
 from cluster.io.settings.payees import with_payee
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
@@ -125,6 +126,14 @@ def test_every_id_finds_the_payment(company, ids, name, command):
         found = company(name, command, typed)
         assert (found["payment"]["request_id"] if "payment" in found else found["id"]) == ids["request"], kind
     company.text(name, command, ids["key"])
+
+
+def test_every_id_names_the_request_to_export(company, ids):
+    home = root_of(company.devices, "home")
+    for datadir in (home, home.beside("client"), root_of(company.devices, "office")):
+        for kind, typed in ids.items():
+            prefix = request_prefix(datadir, typed)
+            assert len(prefix) >= 8 and ids["request"].startswith(prefix), kind
 
 
 def test_every_id_labels_the_payment(company, ids):

@@ -9,15 +9,14 @@ from assent._device.inbox.at_approver import ApproverInbox, Entry, Listed, find_
 from assent._device.inbox.found import Found
 from assent._device.members.voters import ApproverVoter
 from assent.cli.call import Call
+from assent.cli.entry_rows import payee_text, to_answer
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import (
     NOTHING_WAITS,
     entry_text,
     member_text,
     other_request,
-    payee_text,
     print_others,
-    to_answer,
 )
 from assent.cli.people import answer_request, as_person, request_facts, request_text
 from assent.events import Level

@@ -9,8 +9,9 @@ from assent._device.approvals import approve_matter, check_approval
 from assent._device.inbox.at_node import find_at_node, inbox_at_node
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
+from assent.cli.entry_rows import payee_text
 from assent.cli.inbox.reply import Reply
-from assent.cli.inbox.rows import matter_rows, payee_text, print_inbox
+from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.output import Output
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import after_approval

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 
 from assent._client.signing.events import date_of, still_text
 from assent._device.inbox.at_node import NodeInbox
+from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
@@ -22,19 +23,11 @@ __all__ = [
     "matter_rows",
     "member_text",
     "other_request",
-    "payee_text",
     "print_inbox",
     "print_others",
-    "to_answer",
 ]
 
 NOTHING_WAITS = "nothing waits for you"
-
-
-def to_answer(entry_id: str, until_ms: int | None = None) -> str:
-    """Return the line that says how to answer an entry, and by when."""
-    when = "" if until_ms is None else f", by {date_of(until_ms)}"
-    return f"  to answer: `assent approve {entry_id[:16]}` or `assent refuse {entry_id[:16]}`{when}"
 
 
 def print_inbox(output: Output, inbox: NodeInbox, *, approves_requests: bool = True) -> None:
@@ -72,11 +65,6 @@ def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, 
     return "\n".join([*rows, f"  `assent explain {short}` shows it, and `assent refuse {short}` rejects it"])
 
 
-def payee_text(payee: PayeeProposed) -> str:
-    """Return a proposed payee, without how to answer it."""
-    return "\n".join(text for text, _ in matter_rows(payee, ()))
-
-
 def member_text(change: MemberChange) -> str:
     """Return a change of members that waits for the reader."""
     return f"{change_text(change, with_advice=False)}\n{to_answer(change.id)}"
@@ -86,13 +74,10 @@ def entry_text(
     output: Output, matter: Matter, people: Collection[str] = (), *, approves_requests: bool = True
 ) -> str:
     """Return an entry of a list, with how to answer it."""
+    if isinstance(matter, PayeeProposed):
+        return payee_entry(matter)
     rows = [output.styled(output.amounts(text), level) for text, level in matter_rows(matter, people)]
-    if isinstance(matter, PayeeProposed) and "consent" in matter.can:
-        rows.append(to_answer(matter.id, matter.expires_at_ms))
-    elif isinstance(matter, PayeeProposed) and matter.can:
-        when = "" if matter.takes_effect_at_ms is None else f", by {date_of(matter.takes_effect_at_ms)}"
-        rows.append(f"  to stop it: `assent refuse {matter.id[:16]}`{when}")
-    elif isinstance(matter, RequestShown | WalletProposed) and approves_requests:
+    if isinstance(matter, RequestShown | WalletProposed) and approves_requests:
         rows.append(to_answer(matter.id, matter.expires_at_ms))
     elif isinstance(matter, RequestShown | WalletProposed):
         rows.append(f"  to answer: `assent offline sign` with its bundle, by {date_of(matter.expires_at_ms)}")

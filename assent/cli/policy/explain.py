@@ -1,4 +1,4 @@
-"""`assent explain`, and `assent policy explain`, `test`, `simulate` and `shadow`, which examine a single profile."""
+"""`assent policy explain`, `test`, `simulate` and `shadow`, which examine a single profile."""
 
 from __future__ import annotations
 
@@ -8,21 +8,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
-from msgspec import to_builtins
 
-from assent._client.members.news import members_if_known
-from assent._device.approvals import only_match
-from assent._device.inbox.at_node import find_at_node
 from assent._device.policies.policies import active_texts, simulate
 from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.inbox.devices import device_kind
 from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
-from assent.cli.request_rows import people_in, spend_rows_of, status_rows
-from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import RequestShown
 from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -34,12 +26,11 @@ from policy.judging.registry import TAGS
 from policy.profile.profile import Profile
 from policy.trying.golden import CaseResult, advice_for, reasons_for, run_cases
 
-__all__ = ["OWNER_TOOLS", "explain_request", "show_budgets"]
+__all__ = ["OWNER_TOOLS", "show_budgets"]
 
 Facts = dict[str, object]
 WIDTH = 100
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_VERDICT_LEVELS = {"approve": Level.APPROVAL, "refuse": Level.REFUSAL}
 
 
 @click.command("explain", short_help="Describe a profile in plain English.")
@@ -101,54 +92,6 @@ def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> li
             textwrap.fill(amounts(sentence.text), WIDTH, initial_indent=margin, subsequent_indent=" " * 10)
         )
     return rows
-
-
-@click.command("explain")
-@common
-@passphrase_options
-@click.argument("request", metavar="ID")
-def explain_request(call: Call, *, request: str) -> None:
-    """Explain this node's verdict on a payment request, rule by rule.
-
-    The output also says what would change the verdict. ID is any id of the payment, as for `assent approve`.
-    An approver's device and a client show each node's verdict instead.
-
-    \b
-    Examples:
-      assent explain 3f9a1c07
-    """
-    match device_kind(call):
-        case "approver":
-            from assent.cli.inbox.approver import explain
-
-            explain(call, request)
-        case "client":
-            from assent.cli.money.payments import show_payments
-
-            show_payments(call, request, "", 0)
-        case _:
-            _explain_at_node(call, request)
-
-
-def _explain_at_node(call: Call, typed_id: str) -> None:
-    node, output = Node(call.locate()), call.output
-    shown = find_at_node(node, typed_id).entry
-    if not isinstance(shown, RequestShown):
-        raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
-    verdict = only_match(node.explain(shown.id), shown.id, "assent pending")
-    rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
-    people = people_in(members_if_known(node.datadir))
-    rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown, people))]
-    reasons = [output.amounts(one_line(line)) for line in verdict.lines]
-    level = _VERDICT_LEVELS.get(verdict.decision, Level.WARNING)
-    rows += [output.styled(summary, level) for summary in reasons[:1]] + reasons[1:]
-    details = {
-        "payments": shown.payments,
-        "requester_says": shown.requester_says,
-        "approvals": shown.approvals,
-    }
-    facts = to_builtins(verdict) | {name: value for name, value in details.items() if value is not None}
-    output.give(facts, "\n".join(rows))
 
 
 @click.command("test", short_help="Run the test cases in a profile.")

@@ -11,7 +11,14 @@ from worlds.advice import WORKS, advised
 
 ROOT = Path(__file__).parents[3] / "assent"
 
-_ANSWERS = ("cli/policy/shown.py", "cli/inbox/reply.py", "_device/inbox/found.py", "cli/inbox/rows.py")
+_ANSWERS = (
+    "cli/entry_rows.py",
+    "cli/explain.py",
+    "cli/policy/shown.py",
+    "cli/inbox/reply.py",
+    "_device/inbox/found.py",
+    "cli/inbox/rows.py",
+)
 SPEAKS_TO = {
     "approver": (
         *_ANSWERS,
