@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
 
 from msgspec import Struct
 
@@ -58,17 +58,16 @@ _WORDS = {
 }
 
 
-def end_lines(end: ChangeEnd) -> Iterator[str]:
+def _utc_date(wall_ms: int) -> str:
+    return f"{datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=wall_ms + 30_000):%Y-%m-%d %H:%M} UTC"
+
+
+def end_lines(end: ChangeEnd, date: Callable[[int], str] = _utc_date) -> Iterator[str]:
     """Yield the date, or that there is none, and then what must be done."""
-    yield "no date yet" if end.until_ms is None else f"waits until {local_date(end.until_ms)}"
+    yield "no date yet" if end.until_ms is None else f"waits until {date(end.until_ms)}"
     yield from (f"to do: {_worded(act)}" for act in end.acts)
     if end.sooner_ms is not None:
-        yield f"to wait only until {local_date(end.sooner_ms)}: {', and '.join(map(_worded, end.sooner_if))}"
-
-
-def local_date(wall_ms: int) -> str:
-    """Format a time in this device's time zone, to the nearest minute."""
-    return time.strftime("%Y-%m-%d %H:%M %Z", time.localtime((wall_ms + 30_000) // 1000))
+        yield f"to wait only until {date(end.sooner_ms)}: {', and '.join(map(_worded, end.sooner_if))}"
 
 
 def _worded(act: Act) -> str:

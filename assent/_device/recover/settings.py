@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from assent._device.dates import local_date
 from assent.events import Event, Level
-from cluster.admin.end_replies import local_date
 from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.walletdb.backend_config import BackendConfig, CoreBackend, NodeBackend
 from cluster.process.config import Config, parse_config

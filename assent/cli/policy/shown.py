@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from assent._client.signing.events import date_of
+from assent._device.dates import local_date
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
@@ -58,7 +59,7 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
-        rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
+        rows += [f"  {line}" for line in (end_lines(change.end, local_date) if change.end else ())]
     elif change.earliest_ms is not None:
         rows += [f"  it needs the consent of {' and '.join(change.needs)}"] if change.needs else []
         rows.append(f"  it takes effect on {date_of(change.earliest_ms)} at the earliest")

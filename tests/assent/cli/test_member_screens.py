@@ -237,3 +237,19 @@ def test_a_node_that_is_not_connected_is_not_called_lost():
 def test_a_text_with_several_wallets_states_the_limit_once(capsys):
     Output(as_json=False).give({}, f"one. {LIMIT}\ntwo. {LIMIT}\nthree")
     assert capsys.readouterr().out == f"one. {LIMIT}\ntwo.\nthree\n"
+
+
+@pytest.mark.parametrize("is_needed", [False, True])
+def test_a_spare_is_offered_only_if_the_others_are_enough(is_needed, monkeypatch):
+    world = started()
+    edits = replacement(world) if is_needed else world.node_edits("node0")
+    said = []
+    call = SimpleNamespace(output=SimpleNamespace(talk=said.append))
+    voter = SimpleNamespace(board=lambda: world.board("node0"), shown=lambda: shown(world))
+    monkeypatch.setattr(voting, "disconnected_nodes", lambda *_: ("node2",))
+    monkeypatch.setattr(voting, "phones_of", lambda _: ())
+    monkeypatch.setattr("click.confirm", lambda *_, **__: True)
+    assert voting.with_offered_spares(call, voter, edits).spares == (
+        () if is_needed else (world.key("node2"),)
+    )
+    assert any("Approve on node2" in line for line in said) is is_needed

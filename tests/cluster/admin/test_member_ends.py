@@ -9,9 +9,10 @@ from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, NodeWorld
 from worlds.older_release import run_older
 
+from assent._device.dates import local_date
 from assent.cli.member.screens import change_text
 from assent.cli.policy.shown import change_shown
-from cluster.admin.end_replies import Act, ChangeEnd, end_lines, local_date
+from cluster.admin.end_replies import Act, ChangeEnd, end_lines
 from cluster.admin.member_ends import is_needed
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.member_verbs import members_at
@@ -104,7 +105,7 @@ def test_a_spare_that_must_sign_gets_the_act_and_then_the_true_date() -> None:
     end = end_everywhere(world, "node0", "node2")
     assert end.acts == (Act("keep-on", "node2"),)
     assert end.until_ms - world.now.wall_ms == pytest.approx(DAY_MS, abs=HOUR_MS)
-    assert f"waits until {local_date(end.until_ms)}" in "\n".join(end_lines(end))
+    assert f"waits until {local_date(end.until_ms)}" in "\n".join(end_lines(end, local_date))
     happens_at(world, change_id, end.until_ms)
 
 
