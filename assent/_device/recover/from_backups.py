@@ -109,8 +109,9 @@ def recover_from_backups(
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
     _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
-    _report_next_steps(config, datadir, history.current.number, progress)
+    progress(RestoredFromBackups())
     progress(settings_restored(settings, settings.suspended if settings else (), roster, companions))
+    _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     _report_other_wallets(history, entry.identity, backups, progress)
     return RecoveredNode(
@@ -171,7 +172,6 @@ def _report_other_wallets(history: History, me: bytes, backups: Sequence[Read], 
 
 
 def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
-    progress(RestoredFromBackups())
     progress(NewWordsNeeded(config.name))
     progress(EpochRestored(epoch))
     report_anchor(config, datadir, progress)
