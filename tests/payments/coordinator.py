@@ -16,7 +16,7 @@ from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.party import Party
 from cluster.protocol.messages.codec import Identity, MessageSigner
-from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.protocol.records.log import Body
@@ -151,7 +151,7 @@ class Connection:
             return
         view.state = StatusState.REFUSED if nodes in ("refuse", "unproven refusal") else StatusState.OPEN
         if nodes in _DECISIONS:
-            verdict = SimpleNamespace(
-                decision=_DECISIONS[nodes], codes=(), need_nodes=0, expires_at_ms=view.asked.expires_at_ms
+            verdict = Verdict(
+                _DECISIONS[nodes], (), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), view.asked.expires_at_ms
             )
             view.nodes = {node.identity: NodeView("online", verdict) for node in self._party.roster.nodes}

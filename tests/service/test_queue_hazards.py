@@ -185,9 +185,10 @@ def test_the_owner_confirms_once_although_a_token_pays_during_each_prompt(make):
 def test_a_device_can_see_a_wallet_whose_queued_payments_are_long(make):
     def named(number, outputs):
         payees = (output_of(script_of(number), 1_000, "x" * 255),) * outputs
-        return Submission(replace(submission(number).order, outputs=payees))
+        return Submission(replace(submission(number).order, outputs=payees), token)
 
     pocket = make(*[5_000_000] * 3, policy=ASKING)
+    token = pocket.token()
     pocket.submit(*(named(number, 1) for number in (1, 2, 3, 4)))
     with pocket.serving():
         pocket.serve(2)

@@ -150,7 +150,7 @@ class Drafts(ABC):
             raise _empty_draft()
         if not payment.txid:
             raise bump_unverified()
-        if payment.txid == subject.spend.txid_hex:
+        if payment.txid == subject.spend.txid_hex and payment.status in ("signed", "broadcast"):
             raise UsageError(
                 "this payment already has that fee; choose a higher one", code="replacement-fee-too-low"
             )
