@@ -108,6 +108,10 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "grants": (judge.grants._active, judge.grants._seen_ids),
         "shadow": (judge.shadow._records, judge.shadow._recorded, judge.shadow._differences),
         "own changes": (policies.own.pending, policies.own.ended),
+        "payees": (
+            policies.payees.timed,
+            {i: (one.replies, policies.payees.state_of(one)) for i, one in policies.payees.dossiers.items()},
+        ),
         "heard changes": {
             change_id: (one.terms, one.heard_at_ms, one.since, one.answered, one.ended)
             for change_id, one in policies.heard.heard.items()

@@ -15,6 +15,7 @@ from worlds.losing import lose
 from worlds.outside import Outsiderly
 from worlds.policed import PolicedWorld
 from worlds.spends import payment
+from worlds.suppliers import ACME
 from worlds.wire import Envelope
 
 from cluster.protocol.machine.step import Outgoing
@@ -64,6 +65,8 @@ RARE = {
 }
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
 """These are only sent inside bundles. tests/cluster/features/airgap/device/test_bad_bundles.py mutates them."""
+IN_DOSSIERS = {Kind.PAYEE_PROPOSAL, Kind.PAYEE_REPLY, Kind.PAYEE_REPORT}
+"""These are only sent inside `Payees`. tests/cluster/signer/node/test_proposed_payees_evil.py forges them."""
 INNER = (
     Kind.REQUEST,
     Kind.KEYGEN_REQUEST,
@@ -116,6 +119,7 @@ class Stage:
         self.world.says("ann", self.open.subject.request_id, True)
         self.sign_with_an_outsider()
         self.change_policies()
+        self.propose_a_payee()
         self.start_trial(wallet)
         self.export()
         self.list_and_close(wallet)
@@ -180,6 +184,14 @@ class Stage:
         world.run(ms=1_000)
         world.answer("node0", Answer(heard, False))
         world.restart("node2")
+        world.run(ms=1_000)
+
+    def propose_a_payee(self) -> None:
+        """Spread a proposed payee with the nodes' reports."""
+        world = self.world
+        world.perform(
+            "ann", world.person("ann").propose_payee([ACME], "acme", NO_ID, world.now, world.entropy())
+        )
         world.run(ms=1_000)
 
     def start_trial(self, wallet: Wallet) -> None:
@@ -297,7 +309,7 @@ def changed(data: st.DataObject, body: Any) -> Any:
 
 @pytest.mark.slow
 def test_every_kind_of_message_is_on_the_stage(stage: Stage) -> None:
-    assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND
+    assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND - IN_DOSSIERS
 
 
 @pytest.mark.parametrize("message", NASTY, ids=lambda message: message[:6].hex() or "empty")

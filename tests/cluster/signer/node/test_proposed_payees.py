@@ -16,6 +16,7 @@ from worlds.suppliers import (
     address,
     with_rule,
 )
+from worlds.twins import unlike
 
 from cluster.admin.payee_views import shown_at_approver, shown_at_node
 from cluster.coordinator.awaited import awaited
@@ -69,6 +70,7 @@ def test_one_proposal_and_one_consent_add_a_supplier_after_the_cooldown() -> Non
     assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {ACME: "acme"}
     assert shown_at_approver(world.fetch("ann"), world.now.wall_ms) == []
     assert not blamed(audit_of(world))
+    assert not unlike(world)
     world.settle()
     before = sent_payees(world)
     world.settle(30_000)

@@ -1,0 +1,55 @@
+"""A client learns the names of added payees as labels, and never changes what a label pays."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from worlds.suppliers import ACME, OTHER, SupplierWorld, address
+
+from assent._client.payee_names import _store, with_learned_names
+from assent._client.payees import read_payees
+from cluster.errors import PeerError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import Labels
+from taproot import Network, address_to_script
+
+
+@pytest.fixture
+def labels(tmp_path: Path) -> Iterator[Labels]:
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.path.mkdir(0o700)
+    with WalletDb.opened(datadir, SupplierWorld().wallet) as book:
+        yield Labels(book)
+
+
+def test_a_learned_name_replaces_no_label_and_joins_none(labels: Labels) -> None:
+    labels.put("addr", OTHER, "Acme")
+    _store({ACME: "acme", OTHER: "bolt", address(3): "nut"}, labels)
+    assert labels.of("addr") == {OTHER: "Acme", address(3): "nut"}
+
+
+def test_the_nodes_are_asked_only_for_a_name_that_has_no_label(labels: Labels) -> None:
+    asked = []
+
+    def unreachable() -> None:
+        asked.append("first")
+        raise PeerError("no coordinator")
+
+    def pay(*typed: str) -> bytes:
+        sources = (unreachable, lambda: _store({ACME: "acme"}, labels))
+        payees = with_learned_names(
+            lambda: read_payees(typed, Network.REGTEST, labels), typed, labels, *sources
+        )
+        return payees.payees[0].script
+
+    with pytest.raises(UsageError):
+        pay(ACME[:-1], "1", "BTC")
+    assert not asked
+    assert pay("acme", "1btc") == pay("acme", "2btc") == address_to_script(ACME, Network.REGTEST)
+    assert asked == ["first"]
+    with pytest.raises(UsageError) as raised:
+        pay("nobody", "1btc")
+    assert raised.value.code == "unknown-payee"
