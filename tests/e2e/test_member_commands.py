@@ -85,7 +85,7 @@ def test_an_approver_proposes_and_withdraws_and_the_owners_are_told(cluster):
     change = member(cluster, "ann", "remove", "ben").need()["id"]
     [listed] = eventually(lambda: cluster.run("office", "pending").need()["member_changes"])
     assert (listed["id"], listed["approved"], listed["removes"]) == (change, ["ann"], ["ben"])
-    assert code(cluster.run("office", "approve", change, passphrase=True)) == "unknown-id"
+    assert code(cluster.run("office", "approve", change[:8], passphrase=True)) == "invalid-id"
     for short in ((), (change[:8],)):
         assert code(member(cluster, "office", "approve", *short)) == "invalid-id"
     assert json.loads(eventually(lambda: told.exists() and told.read_text()))["data"]["id"] == change

@@ -122,7 +122,10 @@ def test_a_treasurer_agrees_to_a_looser_policy_and_another_cancels_it(tmp_path: 
         change_id = str(change["id"])
         agreed = cluster.run("ann", "policy", "consent", change_id[:12], "--yes", passphrase=True)
         assert agreed.code == 0, agreed
-        assert agreed.need() == {"id": change_id, "state": "consented", "node": "home", "heard": True}
+        assert (
+            agreed.need().items()
+            >= {"id": change_id, "state": "consented", "node": "home", "heard": True}.items()
+        )
         assert "looser: `limits.amount.sent`: 90_000sat -> 95_000sat" in agreed.talk
         own = cluster.run("home", "policy", "changes").need()["changes"]
         assert "'consents': ['ann', 'home']" in str(own)

@@ -106,7 +106,7 @@ def test_the_till_shows_addresses_and_sees_deposits(shop: Shop) -> None:
     status = shop.devices.run("till", "status", *shop.key("till")).stdout
     assert status.startswith("viewer till")
     assert "drill" not in status and "payments" not in status, "it can neither run a drill nor pay"
-    for command in ("history", "coins", "wallets", "descriptor", "doctor"):
+    for command in ("history", "coins", "wallets", "descriptor", "doctor", "pending"):
         shop("till", command)
 
 

@@ -336,7 +336,7 @@ def test_what_needs_something_first_says_what(
         (["pending", "--datadir", "one"], 3, "not-running", "`assent node run`"),
         (["approve", "0123456789", "--datadir", "one", *PASS], 3, "not-running", "`assent node run`"),
         (["refuse", "0123456789", "--datadir", "one"], 3, "not-running", "`assent node run`"),
-        (["pending", "--datadir", "laptop"], 3, "wrong-role", "client's"),
+        (["pending", "--datadir", "laptop"], 3, "no-roster", "roster accept"),
         (["address", "--datadir", "laptop"], 3, "no-wallet", "wallet"),
         (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "unknown-wallet", "wallet w"),
         (["backup", "show", "--datadir", "laptop"], 3, "no-wallet", "wallet"),
