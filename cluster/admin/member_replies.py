@@ -33,7 +33,7 @@ class MemberShown(Struct, frozen=True):
 class MemberDelay(Struct, frozen=True):
     """A node's delay for a change: `short_ms` once no `reasons` remain, and otherwise `long_ms`.
 
-    `wait_ms` is what is left of it, and `until_ms` the wall time at which it ends if no reason comes or goes.
+    `wait_ms` is what is left of it, and `until_ms` the wall time at which it ends if nobody answers any more.
     The change itself ends as `MemberChange.end` says.
     """
 

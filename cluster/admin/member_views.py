@@ -16,7 +16,15 @@ from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.quorum import majority, quorum_with
-from cluster.protocol.members.statements import NO_EDITS, Answer, Countdown, Edits, Member
+from cluster.protocol.members.statements import (
+    NO_EDITS,
+    TOLERANCE_MS,
+    Answer,
+    Countdown,
+    Edits,
+    Member,
+    Timing,
+)
 from cluster.protocol.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining_of
 
@@ -161,6 +169,11 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
     is_due = standing is not None and not standing.wait_ms and not standing.is_signed
     asks_again = is_due and node is not None and not node.counts_delays and answer is Answer.YES
     void = "" if standing is None else standing.void
+    delay = (
+        None
+        if standing is None or node is None
+        else _delay(standing, node.countdowns.get(change.id), node.wall_ms)
+    )
     return MemberChange(
         id=change.id.hex(),
         proposer=board.roster.name_of(change.author),
@@ -177,11 +190,11 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
             change, board, {n.identity for n in board.roster.nodes} - answers.keys() - signed
         ),
         in_force=board.linked(change.id) is not None,
-        waits_for=tuple(_waits(change, board, approved, signed, standing, asks_again)),
+        waits_for=tuple(_waits(change, board, approved, signed, delay, asks_again)),
         answer=_ANSWERS[answer],
         needs_answer=_is_asked(change, board) and not void and (answer is Answer.NONE or asks_again),
         void=void,
-        delay=None if standing is None or node is None else _delay(standing, node.wall_ms),
+        delay=delay,
         nodes=node_change(board, edits),
         end=_end(change, board, node, wall_ms) if wall_ms else None,
     )
@@ -202,8 +215,11 @@ def _is_asked(change: Change, board: Board) -> bool:
     return board.may_vote(board.me)
 
 
-def _delay(standing: Standing, wall_ms: int) -> MemberDelay:
+def _delay(standing: Standing, own: Countdown | None, wall_ms: int) -> MemberDelay:
     delay, wait_ms = standing.delay, 0 if standing.is_signed else standing.wait_ms
+    is_foreseen = own is not None and own.timing is not Timing.ASKS and own.delay_ms > standing.age_ms
+    if wait_ms and own is not None and is_foreseen and abs(own.delay_ms - delay.ms) > TOLERANCE_MS:
+        wait_ms = own.delay_ms - standing.age_ms  # a reason will come or go by itself
     return MemberDelay(
         delay.short_ms, delay.long_ms, delay.reasons, standing.age_ms, wait_ms, wall_ms + wait_ms
     )
@@ -214,7 +230,7 @@ def _waits(
     board: Board,
     approved: Collection[bytes],
     signed: Collection[bytes],
-    standing: Standing | None,
+    delay: MemberDelay | None,
     asks_again: bool,
 ) -> Iterator[str]:
     gone = {*change.body.edits.lost, *change.body.edits.stolen} - set(approved)
@@ -223,7 +239,7 @@ def _waits(
     lacking = _quorum(board, change.body.edits) - (len(nodes) - len(silent))
     unsigned = [key for key in nodes if key in approved and key not in signed and key != board.me]
     if change.body.edits.resumed:
-        if standing is None or board.me in silent:
+        if delay is None or board.me in silent:
             yield "the approval and the delay of each node at which the party is suspended"
     elif board.linked(change.id):
         for wallet, count in board.short_wallets(change).items():
@@ -235,9 +251,9 @@ def _waits(
             yield f"the approval of {lacking} more of these nodes' owners: {owners}"
         if unsigned:
             yield f"the end of the delay at {', '.join(_names_in(change, board, unsigned))}"
-    if standing is not None and standing.wait_ms and not standing.is_signed:
-        left = remaining_of(standing.wait_ms, standing.delay.ms)
-        yield f"{left} of this node's delay of {duration(standing.delay.ms)}"
+    if delay is not None and delay.wait_ms:
+        whole_ms = delay.long_ms if delay.reasons or delay.wait_ms > delay.short_ms else delay.short_ms
+        yield f"{remaining_of(delay.wait_ms, whole_ms)} of this node's delay of {duration(whole_ms)}"
     if asks_again:
         yield "your second approval, now that the delay has passed"
 

@@ -118,7 +118,7 @@ def _progress(change: MemberChange) -> Iterator[str]:
 
 def _delay_rows(delay: MemberDelay) -> Iterator[str]:
     if delay.reasons and delay.long_ms > delay.short_ms:
-        yield f"this node takes {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
+        yield f"this node takes up to {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
         yield from (f"  {reason}" for reason in delay.reasons)
 
 

@@ -129,6 +129,7 @@ def test_a_spare_that_was_heard_lately_gives_two_dates(is_approved_there: bool) 
     assert end.until_ms - world.now.wall_ms == pytest.approx(9 * DAY_MS, abs=MINUTE_MS)
     assert end.sooner_ms - world.now.wall_ms == pytest.approx(2 * DAY_MS, abs=MINUTE_MS)
     assert end.sooner_if == (Act("approve", "node2"),)
+    assert "about 9 days of this node's delay" in change_text(shown(world, "node0"))
     if is_approved_there:
         world.restart("node2")
         world.settle(11_000)
