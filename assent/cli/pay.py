@@ -143,9 +143,9 @@ def pay(
 ) -> None:
     """Pay to one or more addresses, or pay a Lightning invoice.
 
-    PAYEE is an address, a bitcoin: URI, or a name from `assent label` or `assent policy allow`.
-    AMOUNT needs its unit, BTC or sat. Give a
-    Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and otherwise by a swap.
+    PAYEE is an address, a bitcoin: URI, or a name from `assent label` or `assent policy allow`. AMOUNT needs its unit,
+    BTC or sat. Give a Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and
+    otherwise by a swap.
 
     Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
     `assent run` is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is
