@@ -122,6 +122,13 @@ def test_the_viewer_receives_and_cannot_send(company, pages):
     assert "Online" in till.text and "Send" not in till.run("document.querySelector('nav').innerText")
     assert desk("draft", wallet="savings", to=FRIEND, amount="9000 sat")["code"] == "not-in-dashboard"
     assert desk.ask("freeze", desk.secret(), wallet="savings")["code"] == "not-in-dashboard"
+    till.press("Coins")
+    till.reads("1 confirmation")
+    assert "in a terminal on “home”" in till.text
+    till.press("Payees")
+    till.reads("No payee is known yet")
+    assert "is proposed by a treasurer" in till.text and "Propose a payee" not in till.text
+    look(till, "viewer-payees")
 
 
 def test_a_payment_needs_each_passphrase_and_the_number(company, pages):
