@@ -80,7 +80,7 @@ def test_every_profile_that_is_named_is_there(page: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(("page", "line"), [(page, line) for page in PAGES for line in typed(PAGES[page])])
 def test_every_command_is_understood(page: str, line: str) -> None:
-    command, words = found(shlex.split(re.sub(r" > \S+$", "", line), comments=True))
+    command, words = found(shlex.split(re.sub(r" > \S+( +#.*)?$", "", line), comments=True))
     assert not isinstance(command, click.Group)
     if "--help" not in words:
         command.make_context("assent", words)

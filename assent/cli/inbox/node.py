@@ -83,10 +83,12 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
     )
     approvals = _approvals_now(node, matter)
     _print_result(call.output, result, approvals, "approved", Level.APPROVAL)
+    if rows := _answer_rows(node, approvals):
+        call.output.talk("\n".join(rows))
     check_approval(result)
     if isinstance(matter, RequestShown):
-        outlook = after_approval(matter.wallet, matter.note, by_channel=matter.channel_payment is not None)
-        call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))
+        by_channel = matter.channel_payment is not None
+        call.output.talk(after_approval(matter.wallet, matter.note, by_channel=by_channel))
 
 
 def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:

@@ -1,0 +1,149 @@
+"""The commands of docs/howto/enterprise-3-of-5.md lead from nothing to mined payments, in both of its ways."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+from contextlib import ExitStack
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+from e2e.joined import Devices
+from e2e.page_devices import PageDevices, commands_under
+from e2e.tour import REPOSITORY
+from worlds.ports import free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.patient]
+
+PAGE = REPOSITORY / "docs" / "howto" / "enterprise-3-of-5.md"
+HOUR_S = 3_600
+ID = r"\b([0-9a-f]{64})\b"
+WAITS = 5
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as opened:
+        yield opened
+
+
+def starts_the_chain(page):
+    chain = page.begins("regtest", "--port", str(free_port()))
+    chain.see("In another terminal")
+    return chain
+
+
+def finds_what_waits(page, pattern=""):
+    """Run the page's `pending` until it lists something, and take that id for `ID`."""
+    line, [name] = page.take("pending")
+    found = page.until(line, name, rf"(?s){ID}.*{pattern}.*")
+    page.called["ID"] = found[1][:8]
+    return found[0]
+
+
+def sets_up(page, stack):
+    start, nodes, treasurers = page.take("start"), page.take("join"), page.take("join")
+    assert (nodes[0], treasurers[0]) == ("join INVITATION", "join INVITATION --treasurer")
+    devices = Devices(page.root, (*start[1], *nodes[1]), treasurers[1])
+    devices.people = {name: page.owner(name) for name in devices.people}
+    stack.callback(lambda: [terminal.kill() for terminal in devices.typed.values()])
+    devices.all_the_way(*shlex.split(start[0])[1:])
+
+
+def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path, stack):
+    page = PageDevices(tmp_path, commands_under(PAGE, "The ready company"), stack)
+    sets_up(page, stack)
+    page.run("stop", "spare")
+    chain = starts_the_chain(page)
+
+    paying = page.begins("pay")
+    paying.see("still needed by .*: 0 of 2 treasurers")
+    assert "invoice 17" in finds_what_waits(page, "0 of 2 treasurers")
+    line, (first, second) = page.take("approve ID")
+    screen = page.run(line, first)
+    assert "1 of 2 treasurers; ben or cara must approve" in screen
+    paying.see("1 of 2 treasurers; ben or cara must approve")
+    page.until("payments invoice-17", "home", "1 of 2 treasurers; ben or cara must approve")
+    assert "spare" not in paying.screen
+    paying.kill()
+    page.let_pass(60 * HOUR_S)
+    page.until("pending", second, "1 of 2 treasurers")
+    page.run(line, second)
+    chain.see(r"block \d+: ")
+    page.until(page.take("payments")[0], "home", "confirmed")
+
+    page.types("policy allow", WAITS)
+    assert "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg" in finds_what_waits(page, "acme")
+    page.types("approve ID")
+    page.let_pass(49 * HOUR_S)
+    for node in ("home", "office", "branch", "audit"):
+        page.until("policy show", node, "acme")
+    assert "approved by" in page.types("pay acme")["home"]
+    chain.see(r"block \d+: ")
+    assert re.search(r"(?s)(?=.*invoice 17)(?=.*acme)", page.types("history")["home"])
+    assert page.left == []
+
+
+def creates_the_enterprise(page):
+    while page.left[0][0].startswith(("pages", "init")):
+        page.types("")
+    for file in (REPOSITORY / "configs" / "enterprise").iterdir():
+        assert (page.root / file.name).read_text().strip() == file.read_text().strip()
+    for name in page.names:
+        public = page.owner(name).home / ".local/share/assent/regtest/public.json"
+        shutil.copy(public, page.root / "members" / f"{name}.json")
+    for start in ("roster build", "roster accept", "run"):
+        page.types(start)
+    findings = page.types("doctor", 3)["treasury"]
+    assert re.findall(r"(?m)^\S.{20}", findings) == ["the anchor is on the "], findings
+    keygen = page.begins("keygen")
+    finds_what_waits(page)
+    line, nodes = page.take("approve ID")
+    for node in nodes:
+        page.until("pending", node, page.called["ID"])
+        page.run(line, node)
+    for node in nodes:
+        page.until("pending", node, "backup")
+    page.types("backup show")
+    page.types("backup check")
+    assert keygen.end() == 0, keygen.screen
+
+
+def next_working_day(now_s):
+    """Return the seconds until ten in Berlin on the first working day that is over 24 hours away."""
+    day = datetime.fromtimestamp(now_s, ZoneInfo("Europe/Berlin")).replace(hour=10) + timedelta(days=2)
+    while day.weekday() > 4:
+        day += timedelta(days=1)
+    return day.timestamp() - now_s
+
+
+def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
+    page = PageDevices(tmp_path, commands_under(PAGE, "The enterprise policies"), stack)
+    creates_the_enterprise(page)
+    page.types("stop")
+    chain = starts_the_chain(page)
+    page.types("run")
+    page.let_pass(next_working_day(page.now_s))
+
+    assert "--sign-intent" in page.run(page.left[0][0].removesuffix(" --sign-intent"), "desk", 4)
+    assert "approved by" in page.types("pay")["desk"]
+    chain.see(r"block \d+: ")
+
+    paying = page.begins("pay")
+    paying.see(
+        "0 of 2 treasurers; .* the owners of operations and security must approve; the policy's delay ends"
+    )
+    page.called["NUMBER"] = paying.see(r"number:? (\d{6})")[1]
+    assert "cold" not in paying.screen
+    assert paying.screen.count("match words") == 1, "the id that people are told must stay valid"
+    paying.kill()
+    finds_what_waits(page, "0 of 2 treasurers")
+    page.types("approve ID")
+    assert "still needed: the owner of security must" in page.types("approve ID", WAITS)["operations"]
+    assert "still needed: the policy's delay ends" in page.types("approve ID --number", WAITS)["security"]
+    page.let_pass(2 * HOUR_S + 60)
+    chain.see(r"block \d+: ")
+    page.until(page.take("payments")[0], "desk", r"confirmed.* 300_000_000sat")
+    assert page.left == []
