@@ -187,3 +187,76 @@ def test_an_approved_batch_is_not_paid_twice(company, pages):
     home.sees("You sent this batch already")
     look(home, "batch-repeat")
     assert company.btcd("getrawmempool") == [batch["txid"]]
+
+
+def test_a_wrong_address_or_a_taken_name_proposes_nothing(company, pages):
+    anna = pages("anna")
+    anna.press("Payees")
+    anna.press("Propose a payee")
+    for name, to, text in (
+        ("Acme", address("Acme", Network.MAINNET), "for another network"),
+        ("Acme", address("Acme")[:-2] + "qq", "may have a typo"),
+        ("5 btc", address("Acme"), "looks like an address or an amount"),
+        ("hosting", address("Acme"), f"is taken by {address('Hosting')}"),
+    ):
+        anna.type("Name", name)
+        anna.type("Address", to)
+        anna.press("Continue")
+        anna.reads(text)
+    look(anna, "new-payee")
+    payee = {"wallet": "savings", "to": address("Acme"), "name": "Acme"}
+    for name in ("anna", "office"):
+        assert company.desk(name)("propose-payee", **payee)["code"] == "passphrase-required"
+    assert company.desk("home")("payee-proposals", wallet="savings")["proposals"] == []
+
+
+def test_a_treasurer_and_an_owner_propose_payees(company, pages):
+    for who, name, missing_names in (("anna", "Acme", "ben"), ("office", "Courier", "anna and ben")):
+        page = pages(who)
+        page.press("Payees")
+        page.press("Propose a payee")
+        page.type("Name", name)
+        page.type("Address", f"bitcoin:{address(name)}")
+        page.press("Continue")
+        page.sees("Propose this payee?")
+        assert address(name) in "".join(page.text.split())
+        look(page, f"check-payee-{who}")
+        confirms(page, who)
+        page.sees("The payee is proposed")
+        look(page, f"payee-proposed-{who}")
+        assert f"{missing_names} must consent" in page.text
+        page.press("Done")
+        page.reads(f"“{name}”")
+        page.reads("Hosting")
+        look(page, f"payees-{who}")
+    assert (
+        company.desk("office")("draft", wallet="savings", to="Acme", amount="9000 sat")["code"]
+        == "unknown-payee"
+    )
+
+
+def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked(company, pages):
+    [acme] = [one for one in company("ben", "pending", unlocks=True)["pending"] if one.get("name") == "Acme"]
+    company("ben", "approve", acme["id"], "--yes", unlocks=True)
+
+    def has_consents(name):
+        proposals = company.desk(name)("payee-proposals", wallet="savings")["proposals"]
+        return any(one["id"] == acme["id"] and not one["missing"] for one in proposals)
+
+    eventually(lambda: all(map(has_consents, company.devices.names)))
+    company.btcd.mine(1)
+    company.restart_later(49 * 3_600)
+    home = pages("home")
+    home.go(company.desk("home").link())
+    home.press("Payees")
+    home.reads("On a list")
+    look(home, "payees-added")
+    home.press("Pay Acme")
+    home.type("Amount", "700000")
+    home.press("Continue")
+    home.at("review")
+    assert "treasurers" not in home.text
+    confirms(home, "home")
+    [txid] = eventually(lambda: company.btcd("getrawmempool"))
+    paid = company.btcd("getrawtransaction", txid, 1)["vout"]
+    assert address("Acme") in [out["scriptPubKey"]["address"] for out in paid if out["value"] == 0.007]

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from e2e.joined import ASKED, OWN, QUICK, Devices
-from e2e.terminals import Person
+from e2e.terminals import Person, Terminal
+from stored.clock_launcher import shifted_program
 from worlds.btcd import FAUCET, Btcd
 from worlds.waiting import PATIENCE_S, eventually
 
@@ -40,8 +41,8 @@ def call(port: int, path: str, body: object = None, **headers: str | None) -> tu
 class Desk:
     """`assent ui` in a terminal of one device. Call it with an act to get the reply, or the error."""
 
-    def __init__(self, person: Person) -> None:
-        self.name, self.terminal = person.name, person.gives("ui", "--no-open")
+    def __init__(self, person: Person, terminal: Terminal | None = None) -> None:
+        self.name, self.terminal = person.name, terminal or person.gives("ui", "--no-open")
         _, port, token = self.terminal.see(LINK).groups()
         self.port = int(port)
         self._session = call(self.port, "/session", {"token": token})[1]["session"]
@@ -83,6 +84,24 @@ class Company:
         )
         assert done.returncode == exits, done.stdout + done.stderr
         return json.loads(done.stdout)
+
+    def restart_later(self, later_s: int) -> None:
+        """Stop the nodes, and start them and the first device's dashboard with a clock that is this much ahead."""
+        program, people = shifted_program(later_s * 10**9), self.devices.people
+
+        def begin(name: str, *words: str) -> Terminal:
+            terminal = Terminal(*words, env=people[name].env, program=program)
+            self._stack.callback(terminal.kill)
+            return terminal
+
+        for name in self.devices.names:
+            self(name, "stop")
+        for name in self.devices.names:
+            running = begin(name, "run")
+            self._stack.callback(self.devices.run, name, "stop")
+            running.answer("Passphrase: ", f"the passphrase of {name}")
+            running.see("running on this device")
+        self._desks["home"] = Desk(people["home"], begin("home", "ui", "--no-open"))
 
     def add_viewer(self) -> None:
         devices = self.devices
