@@ -97,7 +97,7 @@ class Payees:
         return (to, name) in shared + [(payee.to, payee.name) for payee in self._added(wallet)]
 
     def called(self, wallet: str, name: str) -> dict[str, str]:
-        """Return the addresses that are known by a name in any letter case, each with its own spelling."""
+        """Return the addresses that are known by a name, ignoring case, each with its own spelling."""
         named = (*self._paid(wallet), *self._named(wallet), *self._added(wallet))
         return {
             payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
