@@ -180,7 +180,8 @@ It still counts:
 
 - a spend under a grant, after only a delay, or approved from an unlocked terminal;
 - a spend under a tier that has a window of its own, so that two budgets never add up;
-- a rescue, a refund, a fee bump that nobody was asked about (in full), and whatever was signed before the key was written.
+- a rescue, a refund, and a fee bump that nobody was asked about (in full);
+- whatever was signed before the key was written.
 
 With a base, every file that has such a window must have asked.
 Writing the key is a loosening. In a test case, `asked: true` marks an entry of `spent` as approved.
