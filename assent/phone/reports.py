@@ -132,7 +132,8 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
         text = notes.get(entry.txid, entry.label) or _address_label(wallet, entry)
         if text or entry.payment is None or limit > MAX_HISTORY:
             return text
-        return payment_title(wallet.ledger, bytes.fromhex(entry.payment))
+        title = payment_title(wallet.ledger, bytes.fromhex(entry.payment))
+        return ": ".join(filter(None, (f"{entry.payees} payees", title))) if entry.payees > 1 else title
 
     entries = tuple(
         _transaction(entry, history, label(entry)) for entry in islice(reversed(history.entries), limit)

@@ -238,10 +238,9 @@ class Dashboard:
             )
             pending: Any = self._seat.ask({"do": "pending"}, None)["pending"]
             opens: Any = self._seat.ask({"do": "open"}, None)["open"]
-            matters, waiting = (
-                [(one["id"], one["state"], one.get("approvals")) for one in opens],
-                len(pending),
-            )
+            changes: Any = self._seat.ask({"do": "members"}, None)["changes"]
+            matters = [(one["id"], one["state"], one.get("approvals")) for one in (*opens, *pending)]
+            waiting = len(pending) + sum(change["needs_answer"] for change in changes)
         if not wallets and self._client is not None:
             with opened(self._client, "client") as party:
                 entries = sorted(wallets_of_client(party).wallets.items())

@@ -5,20 +5,25 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import cached_property
 from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 
+from assent._device.approvals import with_fingerprint
+from assent._device.members.voters import NodeVoter
 from assent._device.monitoring.checks import faults_of
 from assent._device.monitoring.readings import Reading, Role, device_parties, read_parties
 from assent.node import Node
+from assent.ui.member_changes import VERBS, MemberChanges
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, DeviceShown, Facts, not_allowed
 from cluster.admin import requests
 from cluster.admin.draft_verbs import FindPsbt
 from cluster.admin.limit_verbs import EditLimits, GetLimits, ReviewPolicy
 from cluster.admin.member_requests import ListMembers
-from cluster.admin.pending import Approvals, ChangeShown, RequestShown
+from cluster.admin.payee_requests import ListPayees
+from cluster.admin.pending import Approvals, CopyAwaited, RequestShown
 from cluster.admin.refusals import ListRefusals, OwnView
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import AuthenticationError, ClusterError, StateError
@@ -31,11 +36,11 @@ __all__ = ["NodeSeat"]
 R = TypeVar("R", bound=Struct)
 
 ALLOWED = requests.by_verb(
-    requests.GetStatus, requests.ListWallets, requests.ListPending, requests.ListOpen, requests.Find,
+    requests.GetStatus, requests.ListWallets, requests.ListOpen, requests.Find,
     requests.GetBackup, requests.ListSigned, requests.GetBudgets, requests.ListGrants, requests.ListPolicies,
     requests.DescribePolicy, requests.WeighPolicy, requests.ListChanges, requests.GetChangeTexts, ListMembers,
     requests.Decide, requests.FreezeWallet, requests.ThawWallet, requests.SetPolicy, requests.ConfirmClock,
-    requests.EndGrant, requests.EndQuarantine, GetLimits, EditLimits, ReviewPolicy,
+    requests.EndGrant, requests.EndQuarantine, GetLimits, EditLimits, ReviewPolicy, ListPayees,
 )  # fmt: skip
 """None of these takes or gives a terminal's token, lends a key or has the node sign what the page wrote."""
 
@@ -50,6 +55,11 @@ class NodeSeat(Node):
         """Pass on an allowed request, with the owner's proof if it needs one. Fields that it lacks are dropped."""
         if request.get("do") == "others":
             return {"others": self._others(str(request.get("id")))}
+        if request.get("do") in VERBS:
+            voter = NodeVoter(self, lambda: _proven(owner).keys.identity().sign)
+            return self._member_changes.ask(voter, request, is_proven=owner is not None)
+        if request.get("do") == "pending":
+            return {"pending": to_builtins([with_fingerprint(matter) for matter in self.pending()])}
         kind = ALLOWED.get(str(request.get("do")))
         if kind is None or "token" in request:
             raise not_allowed()
@@ -57,11 +67,14 @@ class NodeSeat(Node):
         is_approval = isinstance(parsed, requests.Decide) and parsed.yes
         if not (is_approval or kind.needs_proof):
             return dict(to_builtins(self._call(parsed)))
-        if owner is None:
-            raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
+        sign = _proven(owner).keys.identity().sign
         if isinstance(parsed, requests.Decide):
             self._check_approvable(parsed.id.hex())
-        return dict(to_builtins(self._call_as_owner(parsed, owner.keys.identity().sign)))
+        return dict(to_builtins(self._call_as_owner(parsed, sign)))
+
+    @cached_property
+    def _member_changes(self) -> MemberChanges:
+        return MemberChanges()
 
     def connect(self, owner: Owner) -> None:
         """Do nothing, because a running node is connected."""
@@ -112,11 +125,11 @@ class NodeSeat(Node):
         return request_id
 
     def _check_approvable(self, matter_id: str) -> None:
-        """Raise unless the id is a payment's or a policy change's. A new wallet's fingerprint is not on the page."""
+        """Raise unless the id names something that the page shows in full. It cannot check a copy of a backup."""
         found = self.find(matter_id)
         if not found:
             raise StateError("this request is no longer open", code="request-closed")
-        if not isinstance(found[0], RequestShown | ChangeShown):
+        if isinstance(found[0], CopyAwaited):
             raise not_allowed()
 
     def _others(self, request_id: str) -> dict[str, str]:
@@ -126,6 +139,12 @@ class NodeSeat(Node):
         groups = {"approve": said.approved, "refuse": said.refused, "wait": said.delayed, "ask": said.missing}
         peers = {peer.name for peer in status.heads.peers}
         return {name: decision for decision, names in groups.items() for name in names if name in peers}
+
+
+def _proven(owner: Owner | None) -> Owner:
+    if owner is None:
+        raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
+    return owner
 
 
 def _faults(reading: Reading) -> Iterator[str]:

@@ -102,7 +102,7 @@ class ClientSeat:
         match verb := request.get("do"):
             case "status" | "wallets":
                 return self._status()
-            case "pending" | "open":
+            case "pending" | "open" | "payees":
                 return {str(verb): []}
             case "find":
                 return {"found": []}

@@ -18,7 +18,9 @@ from assent._calls import UnlockedKeys
 from assent._client.approver import approver
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
+from assent._device.members.voters import ApproverVoter
 from assent.events import Progress, ignore
+from assent.ui.member_changes import VERBS, MemberChanges
 from assent.ui.notes import Notes
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, Facts, devices_of, not_allowed
@@ -32,6 +34,7 @@ from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
 from cluster.features.phone.device.own_freezes import OwnFreezes
+from cluster.features.phone.device.person_proposals import reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
@@ -167,6 +170,7 @@ class _Link:
         self._answered, self._freezes = Answered(party.part.identity), OwnFreezes(notes)
         self._freezes.restore(self.person, now().wall_ms)
         self._looked_s, self._fault = -_LOOK_EVERY_S, ""
+        self._member_changes = MemberChanges()
 
     @contextmanager
     def unlocking(self) -> Iterator[None]:
@@ -218,7 +222,9 @@ class _Link:
                 return self._freeze(requests.FreezeWallet.from_json(request))
             case "pending":  # a receipt shows an answer from the terminal, or from before a restart
                 asked = (view for view in self._views.unanswered() if not view.receipts)
-                return {"pending": [self._views.describe(view) for view in asked]}
+                return {"pending": [*map(self._views.describe, asked), *self._views.proposals.asked()]}
+            case verb if verb in VERBS:
+                return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":
                 return dict(
                     to_builtins(members_shown(self.person.board, self.person.members, wall_ms=now().wall_ms))
@@ -261,15 +267,16 @@ class _Link:
         raise PeerError("the wallet service does not answer", code=_RELAY_ERRORS.get(state, "service-busy"))
 
     def _look(self) -> None:
-        """Fetch the open requests from each coordinator, unless that was just done."""
+        """Fetch the open requests and proposals from each coordinator, unless that was just done."""
         if time.monotonic() - self._looked_s < _LOOK_EVERY_S:
             return
         connection, person = self.connection, self.person
         try:
             for _ in connection.rounds():
                 connection.send(person.look(None, now(), os.urandom(32)))
+                connection.send(person.poll_proposals(now(), os.urandom(32)))
                 # Once the coordinator is known to be away, the page must not wait for it again and again.
-                connection.wait(lambda: person.is_loaded, 0.2 if self._fault else _LOOK_S)
+                connection.wait(self._is_loaded, 0.2 if self._fault else _LOOK_S)
             self._fault = "" if person.listed is not None else "coordinator-unreachable"
             connection.send(person.look_at_nodes(now(), os.urandom(32)))
         except ClusterError as error:
@@ -279,11 +286,20 @@ class _Link:
         self._catch_up()
         self._looked_s = time.monotonic()
 
+    def _is_loaded(self) -> bool:
+        person = self.person
+        has_payees = person.has_older_coordinator or person.payees.is_loaded(person.coordinator)
+        return person.is_loaded and person.changes.is_loaded and has_payees
+
     def _answer(self, decision: requests.Decide, *, is_proven: bool) -> Facts:
-        if (view := self.person.views.get(decision.id)) is None:
-            raise StateError("this request is no longer open", code="request-closed")
         if decision.yes and not is_proven:
             raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
+        if (view := self.person.views.get(decision.id)) is None:
+            self.connection.send(
+                reply_to_proposal(self.person, decision.id, decision.yes, now(), os.urandom(32))
+            )
+            self._catch_up()
+            return {"answered": decision.yes, "about": self._views.proposals.find(decision.id.hex())[0]}
         approver.send_reply(self.connection, view, ignore, approve=decision.yes)
         self._catch_up()
         if view.fault:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.admin.pending import Difference
+from cluster.protocol.requests.destinations_shown import DestinationShown
 
 
 class Usage(Struct, frozen=True):
@@ -127,6 +128,7 @@ class PolicyReview(Struct, frozen=True):
         replaces: True if a pending change of this node would be dropped.
         wallets: the wallets to which this node's change applies.
         warnings: the linter's warnings about a draft's rules on the chain.
+        destinations: those whose use changes, after the ones to `skip`. `more_destinations` did not fit.
     """
 
     direction: str
@@ -140,3 +142,5 @@ class PolicyReview(Struct, frozen=True):
     replaces: bool = False
     wallets: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    destinations: tuple[DestinationShown, ...] = ()
+    more_destinations: int = 0

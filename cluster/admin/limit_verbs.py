@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import Annotated
 
 from msgspec import Struct
@@ -20,14 +21,15 @@ from cluster.admin.limit_replies import (
 from cluster.admin.limit_views import Counting, limit_shown, limits_shown, names_with_roles
 from cluster.admin.pending import Difference
 from cluster.admin.policies import change_texts, wallet_named, weighed
-from cluster.admin.request_fields import Json, OptionalHex, Text
+from cluster.admin.request_fields import Json, OptionalHex, OptionalIndex, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.limit_fields import Limit, limits_of, with_limits
 from cluster.protocol.inputs.forms import amount_error, form_sats
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, destinations_between, rule_of
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
@@ -69,6 +71,7 @@ class ReviewPolicy(Request[PolicyReview], frozen=True, tag="review-policy"):
     base: Text
     wallet: Text
     id: OptionalHex = None
+    skip: OptionalIndex = None
 
 
 _VERBS = by_verb(GetLimits, EditLimits, ReviewPolicy)
@@ -83,7 +86,7 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
         return (
             _review_draft(node, judge, request)
             if request.id is None
-            else _review_change(node, judge, request.id)
+            else _review_change(node, judge, request.id, request.skip or 0)
         )
     assert isinstance(request, GetLimits | EditLimits)
     wallet = called(request.wallet, node.keygen.wallets.values())
@@ -138,22 +141,39 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     warnings = tuple(pitfalls(judge.profiles.read(new), has_backend=not node.policies.own.is_phone))
     if record is None:
         return PolicyReview("first", warnings=warnings)
-    review = _review(node, judge, texts_of(record), new, node.me, place)
+    old = texts_of(record)
+    before, after = judge.profiles.read(old), judge.profiles.read(new)
+    destinations = destinations_between(before, after, f"{old.text}\n{old.base}", f"{new.text}\n{new.base}")
+    review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
     return replace(review, replaces=place in node.policies.own.pending, warnings=warnings)
 
 
-def _review_change(node: Node, judge: PolicyJudge, change_id: bytes) -> PolicyReview:
+def _review_change(node: Node, judge: PolicyJudge, change_id: bytes, skip: int) -> PolicyReview:
     texts, own = change_texts(node, change_id), node.policies.own
     old, new = Texts(texts.old_text, texts.old_base), Texts(texts.text, texts.base)
     pending = own.find(change_id)
     try:
         if pending is None:
-            return _review(node, judge, old, new, node.policies.heard.heard[change_id].terms.node, None)
+            heard = node.policies.heard.heard[change_id]
+            review = _review(node, judge, old, new, heard.terms.node, None)
+            return _listing(review, node.policies.heard.reading(heard).destinations, skip)
         review = _review(node, judge, old, pending.texts, node.me, pending.terms.wallet_id)
+        review = _listing(review, own.destinations(pending), skip)
     except ValueError as error:
         raise StateError(str(error), code="invalid-policy") from None
     witnesses = own.ages[change_id].witnesses if change_id in own.ages else ()
     return replace(review, timed_by=tuple(sorted(map(node.roster.name_of, witnesses))))
+
+
+def _listing(review: PolicyReview, destinations: ChangedDestinations, skip: int) -> PolicyReview:
+    """Add the destinations after the first `skip`, as many as fit in a reply, and at least one."""
+    listed, room = [], MAX_LISTED_CHARS
+    for destination in islice(destinations, skip, None):
+        listed.append(destination)
+        if (room := room - len(repr(destination))) < 0:
+            break
+    more = max(0, len(destinations) - skip - len(listed))
+    return replace(review, destinations=tuple(listed), more_destinations=more)
 
 
 def _review(

@@ -140,6 +140,13 @@ class Person(Device):
         self.changes.look(wanted, turn)
         return self._end(turn)
 
+    def poll_proposals(self, now: Now, entropy: bytes) -> Step:
+        """Ask for news of the proposed payees and policy changes, for a screen that stays open."""
+        turn = self._turn(now, entropy)
+        self.payees.look()
+        self.changes.poll(turn)
+        return self._end(turn)
+
     def answer_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
         """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)

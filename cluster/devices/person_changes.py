@@ -42,6 +42,9 @@ from policy.profile.payee_lists import PayeeLists
 
 _CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT})
 
+_INVALID = frozenset({"change-text", "change-digest"})
+"""The faults of an announcement that fetching it again cannot mend."""
+
 MAX_FETCHED = 4
 """The maximum number of announcements to fetch at once. Each can be 512 kB."""
 
@@ -97,6 +100,7 @@ class PolicyChangeViews:
         self._sent_ms: dict[bytes, int] = {}
         self.listed: tuple[OpenChange, ...] | None = None
         self.has_listed = False
+        self._listed_by: dict[bytes, set[bytes]] = {}
         self.wanted: set[bytes] | None = None
         self._readings: dict[bytes, Reading] = {}
         self._ends: dict[tuple[bytes, bytes], PolicyEnded] = {}
@@ -115,6 +119,20 @@ class PolicyChangeViews:
         self._asked_ms.clear()
         self._sent_ms.clear()
         self.ask(turn)
+
+    def poll(self, turn: Turn) -> None:
+        """Ask for the list and for news of the fetched changes, which stay in view. Repeat unconfirmed replies once."""
+        self._asked, self.wanted = True, None
+        self.unread = {key: code for key, code in self.unread.items() if code in _INVALID}
+        self._query(b"", self._turning.current, turn)
+        for change_id, view in list(self.views.items()):
+            if not any(change_id in listed for listed in self._listed_by.values()):
+                del self.views[change_id]
+            elif not view.ended:
+                if view.answered is not None and not view.heard:
+                    self._send(view, turn)
+                self._query(change_id, self._turning.current, turn)
+        self._sent_ms.clear()
 
     def rights(self, view: ChangeView) -> list[str]:
         """Return the replies that this approver may still give: any of `consent` and `cancel`."""
@@ -217,6 +235,7 @@ class PolicyChangeViews:
                 theirs[entry.change_id] = entry
         self.has_listed = True
         self.listed = tuple(entry for theirs in of_node.values() for entry in theirs.values())
+        self._listed_by[self._turning.current] = {entry.change_id for entry in self.listed}
 
     def asked_for(self, change_id: bytes) -> bool:
         """Return True if the coordinator listed this change."""

@@ -10,18 +10,16 @@ import os
 from collections.abc import Iterable
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown
 from assent._client.approver.shown_ids import store_shown
 from assent.events import Progress
+from cluster.admin.approver_changes import change_at_approver
 from cluster.admin.pending import ChangeShown
-from cluster.admin.policies import change_facts, with_demands
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
 
 __all__ = [
@@ -100,20 +98,7 @@ def find_change(connection: PersonConnection, prefix: str, progress: Progress) -
 
 def describe_change(view: ChangeView, connection: PersonConnection, roster: Roster) -> ChangeShown:
     """Return the details of an announced policy change that `assent policy changes` shows to an approver."""
-    terms = view.terms
-    wallet = connection.person.wallets.get(terms.wallet_id)
-    name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
-    scope = None if terms.wallet_id == NO_WALLET else name
-    facts = change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state)
-    return replace(
-        facts if view.ended else with_demands(facts, view.reading.rule, terms, roster, now().wall_ms),
-        lines=list(view.lines(roster.name_of(terms.node))),
-        announced_until_ms=view.until_ms,
-        heard=view.heard,
-        can=connection.person.changes.rights(view),
-        destinations=list(view.reading.destinations),
-        payee_files_needed=view.reading.destinations.files_needed or None,
-    )
+    return change_at_approver(connection.person, view, roster, now().wall_ms)
 
 
 def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:

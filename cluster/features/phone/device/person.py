@@ -17,6 +17,7 @@ from cluster.features.phone.device.backup import Papers
 from cluster.features.phone.device.device import coordinator_of
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.own_freezes import OwnFreezes
+from cluster.features.phone.device.person_proposals import proposals_stamp, reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
 from cluster.features.phone.device.running import Running
 from cluster.io.settings.files import profile_of_texts
@@ -30,7 +31,7 @@ from policy.reading.alarms import MAX_FREEZE_MS
 __all__ = ["PhonePerson"]
 
 LOOK_EVERY_MS = 5_000
-"""The interval for polling open requests, which the coordinator does not push."""
+"""The interval for polling open requests and proposals, which the coordinator does not push."""
 
 
 class PhonePerson:
@@ -93,10 +94,11 @@ class PhonePerson:
         if self._polled_ms is None or now_ms - self._polled_ms >= LOOK_EVERY_MS:
             self._polled_ms = now_ms
             await self.running.do(lambda now, entropy: self.person.look(None, now, entropy))
+            await self.running.do(self.person.poll_proposals)
         return await self.running.tick()
 
     async def receive(self, message: bytes) -> None:
-        """Process a signed message, and notify the page if any request or wallet that it displays has changed."""
+        """Process a signed message, and notify the page if anything that it displays has changed."""
         before = self._shown()
         await self.running.receive(message)
         if await self._store_freezes() or self._shown() != before:
@@ -110,7 +112,7 @@ class PhonePerson:
             (key, view.state, view.acknowledged_nodes(), approvals_at_approver(self.person, view))
             for key, view in self.person.views.items()
         ]
-        return views, len(self.person.wallets), len(self.person.unread)
+        return views, len(self.person.wallets), len(self.person.unread), proposals_stamp(self.person)
 
     @property
     def wallets(self) -> list[Wallet]:
@@ -125,7 +127,7 @@ class PhonePerson:
         """Do nothing, because an approver has no share to lock."""
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """Handle a request from the page, such as `status`. To approve a payment, pass `seed`, which is then wiped."""
+        """Handle a request from the page, such as `status`. To approve anything, pass `seed`, which is then wiped."""
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
             case "answer":
@@ -152,10 +154,14 @@ class PhonePerson:
 
     async def _answer(self, request_id: str, *, yes: bool, is_proven: bool) -> dict[str, object]:
         view = next((view for one, view in self.person.views.items() if one.hex() == request_id), None)
-        if view is None:
+        proposal = next((it for it in self._views.proposals.find(request_id) if it["id"] == request_id), None)
+        if view is None and proposal is None:
             raise StateError("this request is no longer open", code="request-closed")
         if yes and not is_proven:
             raise AuthenticationError("approving requires this phone's passkey", code="passkey-required")
+        if view is None:
+            await self.running.do(partial(reply_to_proposal, self.person, bytes.fromhex(request_id), yes))
+            return {"answered": yes, "about": self._views.proposals.find(request_id)[0]}
 
         def act(now: Now, entropy: bytes) -> Step:
             try:

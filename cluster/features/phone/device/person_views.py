@@ -22,6 +22,7 @@ from cluster.devices.person import Person
 from cluster.devices.person_requests import RequestView
 from cluster.devices.replaced import approved_before
 from cluster.features.phone.device.own_freezes import OwnFreezes
+from cluster.features.phone.device.person_proposals import ApproverProposals
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import Record
 from cluster.protocol.requests.match_words import request_words
@@ -35,13 +36,18 @@ _ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
 @dataclass(frozen=True, slots=True)
 class ApproverViews:
-    """An approver's requests and wallets at the time `now_ms`, in the form of a node's control replies."""
+    """An approver's requests, proposals and wallets at the time `now_ms`, in the form of a node's control replies."""
 
     person: Person
     records: Sequence[Record]
     answered: Answered
     freezes: OwnFreezes
     now_ms: int
+
+    @property
+    def proposals(self) -> ApproverProposals:
+        """The proposed payees and policy changes."""
+        return ApproverProposals(self.person, self.now_ms)
 
     def read(self, request: Mapping[str, object]) -> dict[str, object] | None:
         """Answer a request that only reads, or return None if it is another."""
@@ -51,7 +57,9 @@ class ApproverViews:
             case "wallets":
                 return {"wallets": self._status()["wallets"]}
             case "pending":
-                return {"pending": [self.describe(view) for view in self.unanswered()]}
+                return {"pending": [*map(self.describe, self.unanswered()), *self.proposals.asked()]}
+            case "payees":
+                return {"payees": self.proposals.payees()}
             case "open":
                 return {
                     "open": [
@@ -64,7 +72,7 @@ class ApproverViews:
             case "find":
                 prefix = text_of(request, "prefix")
                 matches = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
-                return {"found": [self.describe(view) for view in matches]}
+                return {"found": [*map(self.describe, matches), *self.proposals.find(prefix)]}
         return None
 
     def _others(self, view: RequestView) -> dict[str, str]:
@@ -93,6 +101,7 @@ class ApproverViews:
                 for wallet in self.person.wallets.values()
             ],
             "pending": len(self.unanswered()),
+            "policy_changes": self.proposals.changes(),
             "unread": {one.hex(): code for one, code in self.person.unread.items()},
             "trouble": self.person.trouble,
         }

@@ -10,6 +10,7 @@ from cluster.features.pairing.protocol.plan import CheckedPlan
 from cluster.features.pairing.protocol.risks import plan_risks, threshold_note
 from cluster.features.pairing.protocol.summary import custom_policies, policy_words, rescue_address
 from cluster.features.phone.device.approval_table import approval_table
+from cluster.features.phone.device.policy_sentences import policy_sentences
 from cluster.protocol.wallets.parties import membership_of
 
 __all__ = ["plan_shown"]
@@ -25,8 +26,9 @@ def plan_shown(plan: CheckedPlan, me: str, built_in: Mapping[str, str], now_ms: 
     policies = [
         {
             "name": name,
-            "lines": custom[name].splitlines() if name in custom else list(policy_words(profile)),
+            "lines": list(policy_words(profile)),
             "foreign": name in custom,
+            **(policy_sentences(profile, custom[name]) if name in custom else {}),
         }
         for name, profile in profiles.items()
     ]

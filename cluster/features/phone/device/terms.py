@@ -11,6 +11,7 @@ from cluster.features.pairing.protocol.admission.plan import NodePlan, Plan
 from cluster.features.pairing.protocol.admission.policies import StartingPolicy
 from cluster.features.pairing.protocol.summary import policy_words
 from cluster.features.phone.device.approval_table import approval_table
+from cluster.features.phone.device.policy_sentences import policy_sentences
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.holders import KeyHolders, key_holders
@@ -70,5 +71,5 @@ def _policy_shown(policy: StartingPolicy, profile: Profile) -> Facts:
     return {
         "lines": list(policy_words(profile)),
         "rescue": [] if profile.rescue is None else list(profile.rescue.to.words),
-        "text": f"{policy.text}\n{policy.base}".strip(),
+        **policy_sentences(profile, f"{policy.text}\n{policy.base}"),
     }

@@ -1,0 +1,92 @@
+"""The proposed payees and policy changes on an approver's page, on a phone or in the dashboard."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from msgspec import to_builtins
+
+from cluster.admin.approver_changes import change_at_approver
+from cluster.admin.payee_views import is_open, payee_at_approver
+from cluster.devices.person import Person
+from cluster.devices.person_changes import ChangeView
+from cluster.errors import StateError
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.requests.payee_book import Dossier
+
+__all__ = ["ApproverProposals", "proposals_stamp", "reply_to_proposal"]
+
+Facts = dict[str, object]
+
+
+@dataclass(frozen=True, slots=True)
+class ApproverProposals:
+    """What an approver has fetched, as a node would report it. `is_undelivered` marks an unconfirmed reply."""
+
+    person: Person
+    now_ms: int
+
+    def payees(self) -> list[Facts]:
+        """Return the proposed payees that are open, or whose reply is still on its way."""
+        unexpired = (it for it in self._dossiers() if it.proposal.expires_at_ms > self.now_ms)
+        return [
+            facts
+            for dossier in unexpired
+            if (facts := self._payee(dossier))["is_undelivered"]
+            or is_open(payee_at_approver(self.person, dossier, self.now_ms))
+        ]
+
+    def changes(self) -> list[Facts]:
+        """Return the policy changes that have not ended."""
+        views = self.person.changes.views.values()
+        return [self._change(view) for view in views if not view.ended and view.until_ms >= self.now_ms]
+
+    def asked(self) -> list[Facts]:
+        """Return the payees and changes that wait for this approver's consent."""
+        return [facts for facts in (*self.payees(), *self.changes()) if facts["is_asked"]]
+
+    def find(self, prefix: str) -> list[Facts]:
+        """Return the payees and changes, in any state, whose id starts with `prefix`."""
+        views = (view for key, view in self.person.changes.views.items() if key.hex().startswith(prefix))
+        dossiers = (it for it in self._dossiers() if it.id.hex().startswith(prefix))
+        return [*map(self._payee, dossiers), *map(self._change, views)]
+
+    def _dossiers(self) -> Iterator[Dossier]:
+        return iter(self.person.payees.book.dossiers.values())
+
+    def _payee(self, dossier: Dossier) -> Facts:
+        payees = self.person.payees
+        is_undelivered = payees.me in dossier.replies and not payees.confirming(dossier)
+        shown = payee_at_approver(self.person, dossier, self.now_ms)
+        return {**to_builtins(shown), "is_undelivered": is_undelivered}
+
+    def _change(self, view: ChangeView) -> Facts:
+        shown = change_at_approver(self.person, view, self.person.roster, self.now_ms)
+        # A receipt also shows a consent that was given in a terminal meanwhile.
+        can = [reply for reply in shown.can or () if reply != "consent" or not view.kept]
+        is_undelivered = view.answered is not None and not view.heard
+        return {
+            **to_builtins(shown),
+            "can": can,
+            "is_asked": "consent" in can,
+            "is_undelivered": is_undelivered,
+        }
+
+
+def proposals_stamp(person: Person) -> object:
+    """Return a value that changes whenever a payee or a policy change would be shown differently."""
+    changes = [(key, view.state, view.kept) for key, view in person.changes.views.items()]
+    return changes, [dossier.digest for dossier in person.payees.book.dossiers.values()]
+
+
+def reply_to_proposal(person: Person, matter_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+    """Consent to or cancel a payee or a policy change. Raise StateError if it is unknown, or that is not allowed."""
+    try:
+        if matter_id in person.payees.book.dossiers:
+            return person.answer_payee(matter_id, yes, now, entropy)
+        if matter_id in person.changes.views:
+            return person.answer_change(matter_id, yes, now, entropy)
+    except ValueError as error:
+        raise StateError(str(error), code="reply-not-allowed") from None
+    raise StateError("this request is no longer open", code="request-closed")
