@@ -62,8 +62,8 @@ def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     at.phone.face(knows=True)
     at.phone.press("Approve")
     at.phone.sees("You approved it")
-    at.phone.reads("1 of 2 approvals")
-    assert "Approved by phone" in at.phone.text and "Ask “home” or “offline” to approve it" in at.phone.text
+    at.phone.reads("The owner of “home” or “offline” must approve")
+    assert "Approved by phone" in at.phone.text and "of 2 approvals" not in at.phone.text
     looked(at.phone, "state-approved", everywhere=True)
     at.worker.events.put({"event": "line", "up": False})
     at.phone.reads("the others may not have your answer yet")

@@ -167,7 +167,7 @@ def test_the_table_of_each_set_up_and_a_custom_policy(new, looked):
         ),
         "pair": (shown(ready_plan("solo", "home phone")), "gone for good", "no rescue address"),
         "spare": (shown(ready_plan("solo", "home laptop phone")), "This phone is not needed"),
-        "custom": (shown(custom, tries=4), "home has other rules", "<b>code</b>", "4 times"),
+        "custom": (shown(custom, tries=4), "home has other rules", "Kinds of payment", "4 times"),
     }
     new.opens(LINK)
     create_key(phone)
@@ -183,6 +183,7 @@ def test_the_table_of_each_set_up_and_a_custom_policy(new, looked):
         phone.at("plan")
         looked(phone, f"join-plan-{name}")
         assert [text for text in texts if "".join(text.split()) not in "".join(phone.text.split())] == []
+    assert "fake words" not in phone.text and "schema" not in phone.text
     phone.press("I agree")
     assert "Read these rules" in fault_at(phone, "read-home")
     phone.tick("what we agreed on")

@@ -104,7 +104,7 @@ def test_errors_stand_at_their_field_and_a_large_payment_is_followed_until_it_is
     phone.press("Send")
     phone.at("payment")
     worker.others_approve()
-    phone.reads("1 of 2 approvals")
+    phone.reads("must approve")
     [ticket] = worker.app.world.node("node0").signing.tickets.live()
     phone.reads("If another device asks for a number")
     assert request_number(ticket.request_id) in "".join(phone.text.split())

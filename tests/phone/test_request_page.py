@@ -37,7 +37,7 @@ def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
     assert 'To “<b>Ben</b>"\\u{202e}”' in named and named.endswith(outputs[OTHER].address)
     at.phone.unfold()
     at.phone.reads("Approved by home")
-    assert "No approval yet from phone and offline" in at.phone.text
+    assert "The owner of “phone” or “offline” must approve" in at.phone.text
     assert "Note: “wages | March”\n\nWritten by the requester" in at.phone.text
     assert "entered on “anna-phone”" in at.phone.text
 

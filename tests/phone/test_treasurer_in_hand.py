@@ -7,6 +7,7 @@ from e2e.joined import ASKED, OWN, Devices, root_of
 from e2e.tour import free_port
 from handset.holding import agree_to_rules, confirm_codes, create_key, shown_codes, skip_paper
 from worlds.spends import STRANGER, payment
+from worlds.suppliers import ACME
 
 from assent.cli.known_wallet import known_wallet
 
@@ -60,6 +61,14 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
             devices.begin("ben", "approve", request, "--yes").answer("Passphrase: ", "the passphrase of ben")
             assert at.end() == 0, at.screen
             phone.sees("Signed, not sent yet")
+            phone.press("Done")
+            proposing = devices.begin("ben", "policy", "allow", ACME, "--name", "Acme", "--yes")
+            proposing.answer("Passphrase: ", "the passphrase of ben")
+            phone.press("ben proposes a payee")
+            phone.reads("anna must consent")
+            phone.press("Approve")
+            phone.reads("No consent is missing now")
+            looked(phone, "treasurer-payee")
             phone.press("Done")
             at, _ = asked("second")
             phone.press("Something is wrong")

@@ -86,7 +86,6 @@ def client(home, pocket):
             "use-addresses",
             "bundle-ask",
             "propose-members",
-            "answer-members",
             "find-psbt",
             "",
             None,

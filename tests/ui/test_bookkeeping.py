@@ -237,7 +237,13 @@ def test_a_treasurer_and_an_owner_propose_payees(company, pages):
 
 def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked(company, pages):
     [acme] = [one for one in company("ben", "pending", unlocks=True)["pending"] if one.get("name") == "Acme"]
-    company("ben", "approve", acme["id"], "--yes", unlocks=True)
+    ben = pages("ben")
+    ben.press("anna proposes a payee")
+    ben.reads("The proposer calls it “Acme”")
+    assert address("Acme") in "".join(ben.text.split())
+    confirms(ben, "ben")
+    ben.reads("No consent is missing now")
+    look(ben, "payee-consented")
 
     def has_consents(name):
         proposals = company.desk(name)("payee-proposals", wallet="savings")["proposals"]

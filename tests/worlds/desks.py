@@ -103,7 +103,8 @@ class Company:
             running.see("running on this device")
         self._desks["home"] = Desk(people["home"], begin("home", "ui", "--no-open"))
 
-    def add_viewer(self) -> None:
+    def invite_viewer(self) -> str:
+        """Propose the viewer `till`, and return the fingerprint on its screen."""
         devices = self.devices
         owner = devices.people["till"] = Person(devices.root, "till")
         owner.is_warm = True
@@ -119,7 +120,10 @@ class Company:
         home.type("the passphrase of home")
         words = re.findall(r"(\d+)\. ([a-z]+)", till.see(r"this fingerprint:(?s:.*?)12\. [a-z]+\n")[0])
         assert (till.end(), home.end()) == (0, 0), home.screen
-        fingerprint = " ".join(word for _, word in sorted(words, key=lambda pair: int(pair[0])))
+        return " ".join(word for _, word in sorted(words, key=lambda pair: int(pair[0])))
+
+    def add_viewer(self) -> None:
+        devices, fingerprint = self.devices, self.invite_viewer()
         [change] = eventually(lambda: self("office", "member", "list")["changes"])
         for name in ("anna", "ben", "office"):
             self(name, "member", "approve", change["id"], "--fingerprint", fingerprint, "--yes", unlocks=True)

@@ -1,7 +1,8 @@
 // The members and how their devices are: a card for the overview, and the full list.
-import { button, card, command, el, notice } from "../dom.mjs";
+import { button, card, command, el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { ago, asker, names, visible } from "../words.mjs";
+import { changeBanner } from "../views/members.mjs";
+import { ago, asker, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 
 const TONES = { online: "good", offline: "off", unknown: "off", "other-release": "bad" };
@@ -43,17 +44,6 @@ export const devicesCard = (app, shown, wallet) =>
     el("div", { class: "line" }, el("h2", {}, t("desk.devices")), wallet && el("small", {}, t("desk.devices.needed", { needed: wallet.t, count: wallet.n }))),
     list(app, shown, ofKind(shown, "node")), check(app));
 
-function changeNotice(change) {
-  const effects = [
-    change.adds.length > 0 && t("desk.members.adds", { names: names(change.adds.map(visible)) }),
-    change.removes.length > 0 && t("desk.members.removes", { names: names(change.removes.map(visible)) }),
-    change.approved.length > 0 && t("desk.members.approved", { names: names(change.approved.map(visible)) }),
-  ];
-  return notice("wait",
-    el("b", {}, t("desk.members.change", { name: visible(change.proposer) })), el("p", {}, effects.filter(Boolean).join(" ")),
-    change.needs_answer && command(`assent member approve ${change.id.slice(0, 16)}`, t("desk.members.answer")));
-}
-
 export async function members(app) {
   const shown = await app.ask({ do: "members" });
   const nodes = ofKind(shown, "node"), nodeNames = new Set(nodes.map(({ name }) => name));
@@ -63,7 +53,7 @@ export async function members(app) {
   return {
     title: t("desk.nav.members"),
     body: [
-      shown.changes.map(changeNotice),
+      shown.changes.map((one) => changeBanner(app, one)),
       el("div", { class: "groups" },
         group("nodes", nodes, check(app)), group("people", ofKind(shown, "person")), group("clients", payers), group("viewers", ofKind(shown, "viewer"))),
       app.state.role !== "viewer" && el("div", {}, el("p", { class: "soft" }, t("desk.members.how")), command("assent member --help")),

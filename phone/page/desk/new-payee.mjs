@@ -2,7 +2,8 @@
 import { address, button, card, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { moment, names, sentence, visible } from "../words.mjs";
+import { standing } from "../views/payee-proposal.mjs";
+import { names, sentence, visible } from "../words.mjs";
 
 const toPayees = (app) => () => app.go("payees", {}, { replace: true });
 
@@ -45,16 +46,6 @@ export function checkPayee(app, payee) {
 }
 checkPayee.dated = true;
 
-// Who must still act on a proposal, and by when.
-export function standing({ state, missing, nodes, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs }) {
-  if (state !== "pending") return [t(state === "in-force" ? "desk.proposal.in-force" : "desk.proposal.ended")];
-  if (nodes.every((node) => node.state === "unknown")) return [t("desk.proposal.unheard", { time: moment(expiresMs) })];
-  return [
-    missing.length > 0 && t("desk.proposal.missing", { names: names(missing.map(visible)), time: moment(expiresMs) }),
-    dueMs > Date.now() && t("desk.proposal.due", { time: moment(dueMs) }),
-  ].filter(Boolean);
-}
-
 // The devices' own words say why one has not received a proposal, or has not taken it.
 const byDevice = ({ lines }) => el("ul", { class: "prose" }, lines.filter((line) => line.startsWith("at ")).map((line) =>
   el("li", {}, el("bdi", {}, sentence(line)))));
@@ -63,7 +54,7 @@ export const payeeProposed = (app, proposal) => ({
   title: t(proposal.state === "pending" ? "desk.proposal.title" : "desk.proposal.title.over"),
   lead: standing(proposal).join(" "),
   body: [
-    card(el("h2", {}, el("bdi", {}, visible(proposal.name))), proposal.addresses.map(address), facts([[t("desk.proposal.consents"), names(proposal.consents.map(visible))]])),
+    card(el("h2", {}, el("bdi", {}, visible(proposal.name))), proposal.addresses.map(address), facts([[t("payee.consents"), names(proposal.consents.map(visible))]])),
     proposal.nodes.some((node) => node.state !== "pending") && byDevice(proposal),
     proposal.state === "pending" && el("small", {}, t("desk.proposal.how")),
   ],

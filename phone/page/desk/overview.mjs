@@ -7,6 +7,8 @@ import { holdings, isKnown, sums } from "../views/balance.mjs";
 import { channelBanners, channelsCard, channelWallets } from "../views/channels.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { waitingBanner } from "../views/home.mjs";
+import { changeBanner } from "../views/members.mjs";
+import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
 import { ago, firstDevice, moment, names, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
@@ -117,7 +119,7 @@ export async function overview(app) {
   ]);
   const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
   const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
-  const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
+  const changes = await openProposals(app, status, pending);
   const lightning = wallet ? await channelWallets(app, 30_000) : [];
   if (wallet && may.send && isKnown(held)) fetchNames(app, 300_000);
   const to = (view) => () => app.go(view, { wallet });
@@ -129,7 +131,7 @@ export async function overview(app) {
         faults(app, held),
         [...pending, ...changes].filter((one) => one.kind !== "request" || one.wallet !== wallet).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),
-        members.changes.length > 0 && banner("wait", t("desk.members.changing"), t("desk.members.changing.text"), to("members")),
+        members.changes.map((one) => changeBanner(app, one)),
         frozen(app, status),
         deviceTroubles(app, { ...status, trouble: "" }),
         channelBanners(app, lightning),

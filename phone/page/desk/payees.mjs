@@ -1,9 +1,9 @@
 // The known payees: their names, whole addresses, and what this device's rules say of them.
 import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { standing } from "../views/payee-proposal.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
-import { standing } from "./new-payee.mjs";
 import { table } from "./table.mjs";
 
 const TONES = { listed: "good", blocked: "bad", "": "off" };
@@ -46,12 +46,13 @@ function proposals(app) {
   return { proposals: [], ...(proposed.wallet === wallet && proposed), fault };
 }
 
-const proposalsCard = (open) => open.length > 0 && card(
+const proposalsCard = (app, open) => open.length > 0 && card(
   el("h2", {}, t("desk.payees.proposed")),
-  table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"]], open.map((one) => [
+  table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"], ["act", "desk.payees.column.act"]], open.map((one) => [
     [el("bdi", {}, quoted(one.name)), el("small", {}, t("desk.request.by", { name: visible(one.proposer) }))],
     one.addresses.map(address),
     standing(one).map((line) => el("p", { class: "soft" }, line)),
+    button(t(one.is_asked ? "desk.request.review" : "desk.request.show"), () => app.go("proposal", { id: one.id }), one.is_asked ? "small" : "quiet small"),
   ])));
 
 // Where a payee is added, if this device cannot propose one.
@@ -75,7 +76,7 @@ export async function payees(app) {
     title: t("desk.nav.payees"),
     body: [
       fault && notice("warn", t("desk.payees.old", { first: firstDevice() }), " ", fault),
-      proposalsCard(open.proposals),
+      proposalsCard(app, open.proposals),
       (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),

@@ -2,12 +2,16 @@
 import { hideable } from "../amounts.mjs";
 import { button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { precedents } from "../views/spend.mjs";
+import { stillLines } from "../views/still.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
 import { asker, grouped, moment, quoted, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 
-// The devices give no approval before the treasurers have, so they are named only then.
+// The devices give no approval before the treasurers have, so without `still` they are named only then.
 function progress(answers, isAsked) {
+  const still = stillLines(answers);
+  if (still) return [isAsked && t("desk.request.yours"), ...still, ...answerLines(answers, undefined, false)].filter(Boolean);
   if (answers && answers.nodes_needed === undefined) return answerLines(answers); // the first device's overview has no count
   if (!answers?.nodes_needed) return [t("desk.request.no-answers")];
   const isPerson = (name) => answers.people.includes(name), needed = answers.nodes_needed;
@@ -30,12 +34,13 @@ function payee(paid, unlisted) {
 }
 
 // Only `by` has signed the request. `origin`, the names and `note` are its own words.
-function item({ sats, by, origin, paid, note, answers, isAsked, untilMs, act }) {
+function item({ sats, by, origin, paid, note, answers, isAsked, untilMs, flags = [], act }) {
   const from = t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) });
   return el("li", { class: isAsked && "asks" },
     el("span", { class: "lines" },
       el("span", { class: "payee" }, payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
-      el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))])),
+      el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))]),
+      flags.length > 0 && el("b", { class: "flags" }, flags.join(" · "))),
     el("span", { class: "lines progress" },
       progress(answers, isAsked).map((line) => el("small", {}, line)),
       untilMs > Date.now() && el("small", {}, t("desk.request.until", { time: moment(untilMs) }))),
@@ -47,7 +52,7 @@ async function ofRequest(app, one, isAsked) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
     sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one), isAsked, untilMs: one.expires_at_ms,
-    paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
+    flags: precedents(one), paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }

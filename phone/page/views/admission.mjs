@@ -7,7 +7,8 @@ import { approvers } from "./approvers.mjs";
 import { addressWarning, admissionSteps, codes, explained, forgetLink, waitingView } from "./joining.mjs";
 import { edit } from "./membership.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
-import { prose, source } from "./plan.mjs";
+import { prose } from "./plan.mjs";
+import { rulesInWords } from "./rule-words.mjs";
 import { accepted, terms, unreviewed } from "./shares.mjs";
 
 const ended = (text) => show({
@@ -99,7 +100,7 @@ async function agree(app, found, act, answer) {
 const change = ({ edits, nodes }) =>
   card(el("h2", {}, t("admit.change")), el("ul", { class: "list" }, edits.map((one) => edit(one, nodes?.keys.length > 0))));
 
-function policy({ wallet, tables, lines, rescue, text }) {
+function policy({ wallet, tables, lines, rescue, ...whole }) {
   const rules = prose(lines.map(sentence)), isSummarised = tables.length > 0 && tables.every(({ rows }) => rows.length > 0);
   return [
     isSummarised
@@ -107,7 +108,7 @@ function policy({ wallet, tables, lines, rescue, text }) {
       : card(el("h2", {}, wallet ? t("admit.rules-for", { wallet }) : t("admit.rules")), rules),
     isSummarised && el("p", { class: "soft small" }, t("admit.table.note")),
     rescue.map((to) => card(el("h2", {}, t("plan.rescue.title")), el("p", {}, t("plan.rescue")), address(to))),
-    folded(t("admit.full-rules"), isSummarised && rules, source(text.split("\n"))),
+    folded(t("admit.full-rules"), rulesInWords(whole)),
   ];
 }
 

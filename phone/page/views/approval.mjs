@@ -8,6 +8,7 @@ import { fundingNote } from "./channels.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
+import { needsDevices, stillLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
@@ -38,6 +39,11 @@ function requesterSays(one) {
   return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t("approval.unverified", { name: asker(one.client) }))];
 }
 
+function progress(answers) {
+  const still = stillLines(answers);
+  return still ? [...still, ...answerLines(answers, undefined, false)] : [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)];
+}
+
 async function more(app, one) {
   const says = one.requester_says ?? {}, answers = await answersTo(app, one);
   return details(
@@ -50,11 +56,11 @@ async function more(app, one) {
       totalRow(one),
       ...detailRows(one),
       [t("approval.why"), [...whyAsked(one), awaitedRoles(one)].filter(Boolean).map((line) => el("div", {}, line))],
-      [t("approval.answers"), answers && [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)].map((line) => el("div", {}, line))],
+      [t("approval.answers"), answers && progress(answers).map((line) => el("div", {}, line))],
       [t("approval.time-left"), until(one.expires_at_ms)],
       [t("payment.request"), el("code", {}, short(one.id))],
     ]),
-    !one.channel_payment && carry(app, one.id),
+    !one.channel_payment && needsDevices(answers) && carry(app, one.id),
   );
 }
 
@@ -103,7 +109,8 @@ export async function number(app, { id }, isOld) {
     title: t("number.title"),
     lead: t("number.lead"),
     back: () => app.go("approval", { id }, { replace: true }),
-    body: [card(amount(one.sent_sats), field("number", t("number.label"), t("number.hint"), { inputmode: "numeric", maxlength: 7, placeholder: "000 000" }))],
+    body: [warnings(one), card(amount(one.sent_sats), one.payments.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.payments.length })),
+      field("number", t("number.label"), t("number.hint"), { inputmode: "numeric", maxlength: 7, placeholder: "000 000" }))],
     acts: [button(t("do.approve"), yes, "yes key")],
   };
 }

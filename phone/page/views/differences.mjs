@@ -1,6 +1,7 @@
 // How two sets of rules differ, and who must consent to the change.
 import { card, el } from "../dom.mjs";
 import { has, t } from "../text.mjs";
+import { destinations } from "./destinations.mjs";
 import { approvers, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { technical } from "./technical.mjs";
 
@@ -20,12 +21,13 @@ function difference({ path, text }) {
 }
 
 // Show a reply of `review-policy`. Loosening differences come first, so that tightening ones cannot hide them.
-export function differences({ limits, others }) {
+export function differences({ limits, others, destinations: places }) {
   const sorted = others.toSorted((one, other) => (other.direction === "looser") - (one.direction === "looser"));
   return [
     limits.length > 0 && card(el("ul", { class: "list" }, limits.map(limitChange))),
     others.length > 0 && card(el("ul", { class: "changes" }, sorted.map((one) =>
       el("li", { class: one.direction }, el("b", {}, t(`rules.way.${one.direction}`)), difference(one))))),
+    destinations(places),
   ];
 }
 

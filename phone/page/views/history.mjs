@@ -10,15 +10,18 @@ const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
 const SIGNS = { in: "+", out: "−" };
 
+// A batch is named by its number of payees, since its first payee gets only a part of the sum.
+const titleOf = (count, name, note) => (count > 1 ? [t("spend.batch", { count }), note].filter(Boolean).join(" · ") : name || note);
+
 const ofRequest = (one) => ({
-  stage: stageOfRequest(one), sats: one.sent_sats, title: one.payments?.[0]?.unverified_name || one.requester_says?.note, args: { request: one.id },
+  stage: stageOfRequest(one), sats: one.sent_sats, title: titleOf(one.payments?.length, one.payments?.[0]?.unverified_name, one.requester_says?.note), args: { request: one.id },
 });
 
 // The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
 async function ofPayment(app, payment, asked) {
   const [request] = payment.request_id ? (await app.ask({ do: "find", prefix: payment.request_id })).found : [];
   const stage = stageOf({ request, payment, isAsked: asked.some((one) => one.id === request?.id) });
-  return { stage, sats: payment.sent_sats, title: payment.outputs[0]?.name || payment.note, atMs: payment.created_ms, args: { id: payment.id } };
+  return { stage, sats: payment.sent_sats, title: titleOf(payment.outputs.length, payment.outputs[0]?.name, payment.note), atMs: payment.created_ms, args: { id: payment.id } };
 }
 
 const ofEntry = (one, alarms) => ({

@@ -12,9 +12,10 @@ import { deviceTroubles } from "./devices.mjs";
 import { activity, activityList } from "./history.mjs";
 import { memberNews } from "./members.mjs";
 import { nodeAlarmNotices, rescueNotice } from "./node-alarms.mjs";
-import { proposalBanner } from "./proposal.mjs";
+import { openProposals, proposalBanner } from "./proposal.mjs";
 import { frozenBanner } from "./safety.mjs";
 import { keepCopy } from "./shares.mjs";
+import { precedents } from "./spend.mjs";
 
 const LAST_PAYMENTS = 4;
 
@@ -24,8 +25,10 @@ export const chosenWallet = (wallets) => wallets.find((one) => one.name === loca
 
 export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
-  const title = t(one.is_own ? "home.asks.own" : "home.asks", { name: asker(one.client), amount: hideable(one.sent_sats) });
-  return banner("asks", title, t("home.asks.lead", { length: until(one.expires_at_ms) }), () => app.go("approval", { id: one.id }));
+  const count = one.payments?.length, sum = hideable(one.sent_sats);
+  const title = t(one.is_own ? "home.asks.own" : "home.asks", { name: asker(one.client), amount: count > 1 ? t("home.asks.batch", { amount: sum, count }) : sum });
+  const text = [...precedents(one), t("home.asks.lead", { length: until(one.expires_at_ms) })].join(". ");
+  return banner("asks", title, text, () => app.go("approval", { id: one.id }));
 }
 
 function offlineBanner(app, held) {
@@ -87,7 +90,7 @@ export async function home(app) {
   for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
   const lightning = held ? await channelWallets(app, 30_000) : [];
   const isPending = (one) => pending.some((known) => known.id === one.id);
-  const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
+  const changes = await openProposals(app, status, pending);
   return {
     title: wallet?.name ?? t("home.no-wallet"),
     polls: held?.isMoving,

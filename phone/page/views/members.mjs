@@ -6,7 +6,7 @@ import { save } from "./backup.mjs";
 import { newWords, shareNews, stillHolds, unfinished } from "./shares.mjs";
 import { onComputer } from "./technical.mjs";
 
-function changeBanner(app, change) {
+export function changeBanner(app, change) {
   const state = !change.needs_answer ? "waits" : change.answer ? "again" : "asks";
   return banner(change.needs_answer ? "asks" : "wait", t(change.nodes ? "members.banner.nodes" : "members.banner", { name: change.proposer }),
     t(`members.banner.${state}`), () => app.go("membership", { id: change.id }));

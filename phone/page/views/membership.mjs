@@ -1,5 +1,6 @@
 // One change of members that waits for an answer.
-import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
+import { button, card, details, el, facts, field, folded, notice, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { length, names, short } from "../words.mjs";
 import { ending } from "./ending.mjs";
@@ -19,6 +20,8 @@ export function edit(one, isDealt) {
     does === "spare" && t(isDealt ? "change.spare.dealt" : "change.spare.text"),
   ].map((text) => text && el("p", { class: "soft" }, text)));
 }
+
+const OUTLINE = { edits: [], words: [], ages: [], wallets: [] };
 
 const age = (ms) => (ms < 60_000 ? t("change.age.new") : length(ms - (ms % 60_000)));
 
@@ -55,14 +58,26 @@ function advice(change, isSigned) {
   return change.answer === "approved" ? "waits" : "first";
 }
 
+// The dashboard does not show a newcomer's fingerprint. It asks for some of its words, as a terminal does.
+const wordFields = (positions) => positions.length > 0 &&
+  card(el("h2", {}, t("change.words")), el("p", {}, t("change.type-words")), positions.map((number) => field(`word-${number}`, t("change.type-word", { number }), "", {})));
+
+function typedWords(positions) {
+  const empty = positions.find((number) => !typed(`word-${number}`));
+  if (empty) throw new Failure(t("change.type-words.missing"), { field: `word-${empty}` });
+  return positions.length > 0 && { words: positions.map((number) => typed(`word-${number}`)) };
+}
+
 export async function membership(app, { id }) {
   const shown = await app.ask({ do: "members" }), change = shown.changes.find((known) => known.id === id);
   const isDealt = shown.resharings.some((known) => known.changes.includes(id) && known.stage !== "approving");
-  if (isDealt && (!change || (change.answer === "approved" && !change.needs_answer))) return shares(app);
+  if (isDealt && !app.state.desk && (!change || (change.answer === "approved" && !change.needs_answer))) return shares(app);
   if (!change) return { title: t("proposal.ended"), lead: t("change.ended"), acts: [button(t("change.see"), () => app.go("members", {}, { replace: true }))] };
-  const review = await app.ask({ do: "review-members", id }), isSigned = change.signed.includes(shown.me);
+  // A viewer's dashboard knows only the outline of a change.
+  const review = app.state.role === "viewer" && app.state.desk ? OUTLINE : await app.ask({ do: "review-members", id });
+  const isSigned = change.signed.includes(shown.me);
   const answer = (yes) => async () => {
-    await (yes ? app.proven : app.ask)({ do: "answer-members", id, yes, ...(yes && accepted()) });
+    await (yes ? app.proven : app.ask)({ do: "answer-members", id, yes, ...(yes && { ...accepted(), ...typedWords(review.asked_words ?? []) }) });
     await app.again();
   };
   const mayAnswer = app.state.role !== "viewer", key = advice(change, isSigned);
@@ -72,7 +87,8 @@ export async function membership(app, { id }) {
     lead: [t("change.lead", { name: change.proposer }), mayAnswer && [" ", t(`change.advice.${key}${app.state.desk && ["waits", "first"].includes(key) ? ".desk" : ""}`)]],
     back: app.home,
     body: [
-      card(el("ul", { class: "list" }, review.edits.map((one) => edit(one, change.nodes?.keys.length > 0))), facts([[t("change.approved"), names(change.approved) || t("change.nobody")]])),
+      card(review === OUTLINE ? bullets(change.lines.map(technical)) : el("ul", { class: "list" }, review.edits.map((one) => edit(one, change.nodes?.keys.length > 0))),
+        facts([[t("change.approved"), names(change.approved) || t("change.nobody")]])),
       change.refused.length > 0 && notice("bad", t("change.refused", { names: names(change.refused) })),
       change.void && notice("bad", t("change.void", { name: change.proposer })),
       review.harm && notice("bad", el("p", {}, t(`error.${review.harm_code}`)), onComputer([review.harm])),
@@ -81,6 +97,7 @@ export async function membership(app, { id }) {
       edits(change.lines, change.nodes).some((line) => line.endsWith("a later change has replaced that")) && notice("warn", t("change.overtaken")),
       review.nodes && terms(review.nodes),
       review.words.length > 0 && card(el("h2", {}, t("change.words")), el("p", { class: "words" }, review.words.join(" ")), el("p", { class: "soft" }, t("change.words.text"))),
+      mayApprove && wordFields(review.asked_words ?? []),
       ending(change.end),
       timing(change, review),
       details(facts([[t("change.id"), el("code", {}, short(id))], [t("change.signed"), names(change.signed)], [t("change.no-receipt"), names(change.no_receipt)]]), review.wallets.map(effect)),

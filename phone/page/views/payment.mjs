@@ -2,7 +2,7 @@
 import { fiat, hideable, price } from "../amounts.mjs";
 import { address, amount, button, command, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, length, names, oneOf, quoted, short } from "../words.mjs";
+import { firstDevice, length, moment, names, oneOf, quoted, short } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
@@ -12,6 +12,7 @@ import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons
 import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
+import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
@@ -31,11 +32,28 @@ const isReported = ({ stage, request, isAsked }) => !request || request.payment_
 // A payment through channels often needs every member.
 const needsAll = ({ isByChannel, answers }, missing) => isByChannel && answers.approved.length + missing.length <= answers.nodes_needed;
 
-function nextStep(app, one) {
-  const { answers, request } = one;
+const switchOn = (away) => away.length > 0 && t("payment.away", { names: names(away.map(quoted)), count: away.length });
+
+// Who must do what. A device that is off is named only if those that are on cannot do its part.
+function whoActs(app, one) {
+  const { answers, request } = one, still = stillOf(answers), lines = stillLines(answers);
+  const off = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "unreachable").map((said) => said.node);
+  if (lines) {
+    const lacking = (still ? deviceActs(still) : []).filter((act) => act.kind !== "connect" && act.names.filter((name) => !off.includes(name)).length < act.count);
+    const away = off.filter((name) => name !== app.state.name && lacking.some((act) => act.names.includes(name)));
+    return [...lines, switchOn(away), one.deadlineMs > Date.now() && t("still.until", { time: moment(one.deadlineMs) })];
+  }
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
-  const away = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "unreachable" && missing.includes(said.node));
   const people = missing.filter((name) => answers.people.includes(name));
+  return [
+    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : (needsAll(one, missing) ? names : oneOf)(missing.map(quoted)) }),
+    switchOn(off.filter((name) => missing.includes(name))),
+    awaitedRoles(request),
+  ];
+}
+
+function nextStep(app, one) {
+  const { request } = one;
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
   if (one.stage === "refused") return [whyOthersRefused(one.payment.approvals)];
   if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
@@ -43,9 +61,7 @@ function nextStep(app, one) {
   if (!isOthersTurn(one)) return [];
   return [
     app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
-    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : (needsAll(one, missing) ? names : oneOf)(missing.map(quoted)) }),
-    away.length > 0 && t("payment.away", { names: names(away.map((said) => quoted(said.node))), count: away.length }),
-    awaitedRoles(request),
+    ...whoActs(app, one),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
   ];
 }
@@ -93,7 +109,7 @@ function more(app, one) {
       [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
-    one.isLive && !one.isByChannel && carry(app, request.id),
+    one.isLive && !one.isByChannel && needsDevices(one.answers) && carry(app, request.id),
     mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }
@@ -148,7 +164,7 @@ export async function payment(app, args) {
       app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
       offersFreeze(one) && freezeButton(app, one),
-      awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
+      awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
       summary(one, one.sats > 0 && fiat(one.sats, await price(app))),

@@ -2,20 +2,18 @@
 import { address, button, card, details, el, notice } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { coins, names, oneOf, sentence, visible } from "../words.mjs";
+import { coins, names, oneOf, sentence } from "../words.mjs";
 import { approvers } from "./approvers.mjs";
 import { PAIRING } from "./joining.mjs";
+import { rulesInWords } from "./rule-words.mjs";
 
 export const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
 
-// A policy's text, which another device wrote.
-export const source = (lines) => prose(lines.filter((line) => line.trim()).map(visible), "foreign source");
-
-const custom = ({ name, lines }) =>
+const custom = ({ name, ...rules }) =>
   card(
     el("h2", {}, t("plan.rules-of", { name })),
     notice("bad", t("plan.custom")),
-    source(lines),
+    rulesInWords(rules),
     el("label", { class: "choice" },
       el("input", { type: "checkbox", class: "read", id: `read-${name}`, "aria-describedby": `read-${name}-fault` }),
       el("span", {}, t("plan.custom.agreed", { name }))),

@@ -1,9 +1,11 @@
 // All rules of this device, their text editor, and the review that precedes every change.
 import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
-import { has, t } from "../text.mjs";
+import { t } from "../text.mjs";
 import { day, length, names, short } from "../words.mjs";
+import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ownChanges } from "./proposal.mjs";
+import { partTitle } from "./rule-words.mjs";
 import { bullets, technical } from "./technical.mjs";
 
 const waits = ({ direction }) => ["looser", "both"].includes(direction);
@@ -20,7 +22,7 @@ function effect(review) {
 
 // `steps` is the number of views to go back once the change is made. It is 1 for a text that the owner has not seen.
 export async function reviewRules(app, { text, base, wallet, steps }) {
-  const review = await app.ask({ do: "review-policy", text, base, wallet });
+  const review = await wholeReview(app, { text, base, wallet });
   if (review.direction === "same" && !review.limits.length && !review.others.length) {
     return { title: t("rules.same"), lead: t("rules.same.lead"), back: app.back, acts: [button(t("do.back"), app.back)] };
   }
@@ -47,12 +49,6 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
 }
 
 const DEFAULT = " (by default)";
-
-function partTitle(part) {
-  const [, name, base] = part.match(/^(.*?)(?: \(`(.*)`\))?$/), key = `rules.part.${name.toLowerCase().replaceAll(" ", "-")}`;
-  const title = has(key) ? t(key) : technical(name);
-  return base ? t("rules.part.base", { title, name: base }) : title;
-}
 
 export async function policy(app, { wallet }) {
   const found = await app.ask({ do: "policy-words", wallet });

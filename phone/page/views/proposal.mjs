@@ -1,18 +1,34 @@
-// A node's other questions: a new wallet, a backup to save, or looser rules.
-import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
+// What waits besides payments and members: a payee, looser rules, a new wallet, or a backup to save.
+import { banner, button, card, command, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { length, names } from "../words.mjs";
+import { grouped, length, moment, names, quoted, visible } from "../words.mjs";
 import { keep } from "./backup.mjs";
+import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ending } from "./ending.mjs";
+import { payeeProposal, standing } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
-// The home view's banner for a new wallet, a backup to save, or a change of rules.
+// The payees and changes of rules that do not wait for this device, but which it can still stop.
+export async function openProposals(app, status, pending) {
+  const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped or older node lists none
+  const isListed = (one) => (one.can?.length || one.is_undelivered) && !pending.some(({ id }) => id === one.id);
+  return [...payees, ...status.policy_changes ?? []].filter(isListed);
+}
+
+function payeeBanner(app, matter) {
+  const text = matter.is_asked ? t("payee.banner.asked", { time: moment(matter.expires_at_ms) }) : standing(matter).join(" ");
+  return banner(matter.is_asked ? "asks" : "wait", t("payee.title", { name: visible(matter.proposer) }),
+    matter.is_undelivered ? t("proposal.undelivered") : [matter.name && [el("bdi", {}, quoted(matter.name)), ". "], text], () => app.go("proposal", { id: matter.id }));
+}
+
+// The home view's banner for a payee, a new wallet, a backup to save, or a change of rules.
 export function proposalBanner(app, matter) {
+  if (matter.kind === "payee") return payeeBanner(app, matter);
   const { kind, own, can = [] } = matter, isAsked = kind !== "policy-change" || can.includes("consent");
   const key = kind === "policy-change" ? `proposal.banner.${own ? "own" : "other"}` : `proposal.banner.${kind}`;
   const text = kind === "policy-change" ? t(isAsked ? "proposal.banner.asked" : "proposal.banner.stop") : t(`${key}.text`, { wallet: matter.wallet });
-  return banner(isAsked ? "asks" : "wait", t(key, { name: matter.node ?? "" }), text, () => app.go("proposal", { id: matter.id }));
+  return banner(isAsked ? "asks" : "wait", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? t("proposal.undelivered") : text, () => app.go("proposal", { id: matter.id }));
 }
 
 // The banners for this device's own waiting change to a wallet's rules.
@@ -29,18 +45,19 @@ const copy = (app, { wallet }) => ({
   ],
 });
 
-function newWallet({ wallet, lines, id }, answer) {
+function newWallet({ wallet, lines, id, words, expires_at_ms: expiresMs }, answer) {
   const isWarning = (line) => line.startsWith("WARNING: ");
   const [, needed, n, holders] = lines[0].match(/^make wallet [^:]+: (\d+) of (\d+) \((.*)\), \S+, \S+$/) ?? [];
   const terms = lines.filter((line) => !isWarning(line)).map(technical);
   return {
     title: t("proposal.wallet", { wallet }),
-    lead: t("proposal.wallet.lead"),
+    lead: [t("proposal.wallet.lead"), " ", t("proposal.wallet.until", { time: moment(expiresMs) })],
     body: [
       lines.filter(isWarning).map((line) => notice("bad", technical(line.replace("WARNING: ", "")))),
       // Lines besides the first and the last name further ways to spend, so they are never folded away.
       card(holders && el("p", {}, el("b", {}, t("shares.any", { t: needed, n })), " ", names(holders.split(", "))),
         holders && terms.length <= 2 ? details(bullets(terms)) : bullets(terms)),
+      words && card(el("h2", {}, t("proposal.wallet.words")), el("p", { class: "words" }, words.join(" "))),
       card(el("h2", {}, t("proposal.wallet.id")), el("code", {}, id.match(/.{8}/g).join(" ")), onComputer([t("proposal.wallet.command")])),
     ],
     acts: [button(t("do.approve"), answer(true), "yes key"), button(t("do.refuse"), answer(false), "no")],
@@ -50,11 +67,12 @@ function newWallet({ wallet, lines, id }, answer) {
 // Comparing two policies is slow, so a redraw reuses the last result.
 let last = {};
 
-async function reviewOf(app, { id, can, direction }) {
+async function reviewOf(app, { id, can, direction, changes, destinations }) {
   if (direction === "unreadable") return undefined;
+  if (app.state.role === "person") return { limits: [], others: changes, destinations }; // a treasurer's device has compared them already
   const key = `${id} ${can}`;
   // The other device wrote both texts, so a failure must not take away the button that stops the change.
-  if (last.key !== key) last = await app.ask({ do: "review-policy", id }).then((review) => ({ key, review }), () => ({}));
+  if (last.key !== key) last = await wholeReview(app, { id }).then((review) => ({ key, review }), () => ({}));
   return last.review;
 }
 
@@ -72,34 +90,62 @@ function ownProgress(matter, review) {
   ];
 }
 
+const othersProgress = ({ state, needs, earliest_ms: earliestMs }, review) => [
+  state === "consented" && notice("good", t("proposal.you-approved")),
+  earliestMs > 0 && card(facts([
+    [t("proposal.other.needs"), names(review?.owners ? consenters(review) : (needs ?? []).map(visible))],
+    [t("proposal.other.earliest"), earliestMs > Date.now() && moment(earliestMs)],
+  ])),
+];
+
+// Only its digest is announced, so the page cannot show what a payee file holds.
+function fileNeeded(app, { id, node, payee_files_needed: files }) {
+  const typed = `assent approve ${id.slice(0, 16)}${" --payee-file FILE".repeat(files.length)}`;
+  return notice("warn",
+    el("p", {}, t("places.file", { file: names(files.map(({ name }) => quoted(name))) })),
+    el("p", {}, t(app.state.desk ? "places.file.desk" : "places.file.phone", { name: quoted(node) })),
+    app.state.desk && command(typed, t("places.file.command")));
+}
+
 async function looserRules(app, matter, answer) {
   const { own, node: name, can = [] } = matter, review = await reviewOf(app, matter);
+  const unseen = review ? 0 : matter.more_destinations ?? 0, needsFile = can.includes("consent") && matter.payee_files_needed?.length > 0;
+  const isListed = !review && matter.direction !== "unreadable";
   return {
     title: t(own ? "proposal.banner.own" : "proposal.banner.other", { name }),
     lead: t(own ? "proposal.own.lead" : "proposal.other.lead", { name }),
     body: [
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
-      review ? differences(review) : notice("bad", t("proposal.unreadable")),
-      own && ownProgress(matter, review),
+      needsFile && fileNeeded(app, matter),
+      !review && notice("bad", t("proposal.unreadable")),
+      (review || isListed) && differences(review ?? { limits: [], others: matter.changes ?? [], destinations: matter.destinations }),
+      unseen > 0 && notice("warn", t("places.more", { number: grouped(unseen) })),
+      own ? ownProgress(matter, review) : othersProgress(matter, review),
     ],
     acts: [
-      can.includes("consent") && button(t("do.approve"), answer(true), "yes key"),
+      can.includes("consent") && !needsFile && !unseen && button(t("do.approve"), answer(true, matter.more_destinations > 0 && { has_read_all: true }), "yes key"),
       can.includes("cancel") && button(t("proposal.stop"), answer(false), "no"),
     ],
   };
 }
 
+function hasEnded({ kind, state, direction, is_undelivered: isUndelivered }) {
+  if (kind === "payee" || isUndelivered) return false;
+  return ["declined", "failed", "cancelled", "closed"].includes(state) || (kind === "policy-change" && (!direction || !["pending", "consented", "unreadable"].includes(state)));
+}
+
+const VIEWS = { copy, payee: payeeProposal, "policy-change": looserRules, wallet: (_, matter, answer) => newWallet(matter, answer) };
+
 export async function proposal(app, { id }) {
   const { pending } = await app.ask({ do: "pending" });
   const matter = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
-  const isOver = !matter || ["declined", "failed", "cancelled", "closed"].includes(matter.state) || (matter.kind === "policy-change" && !matter.direction);
-  if (isOver) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };
-  const answer = (yes) => async () => {
-    await (yes ? app.proven : app.ask)({ do: "answer", id, yes });
-    await app.home();
+  if (!matter || hasEnded(matter)) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };
+  const answer = (yes, more) => async () => {
+    await (yes ? app.proven : app.ask)({ do: "answer", id, yes, ...more });
+    await (matter.kind === "payee" ? app.again() : app.home());
   };
-  const view = matter.kind === "copy" ? copy(app, matter) : matter.kind === "wallet" ? newWallet(matter, answer) : await looserRules(app, matter, answer);
-  return { back: app.back, ...view };
+  const view = await VIEWS[matter.kind](app, matter, answer);
+  return { back: app.back, ...view, polls: matter.is_undelivered, body: [matter.is_undelivered && notice("wait", t("proposal.undelivered")), ...view.body] };
 }
 proposal.live = true;
 proposal.dated = true;

@@ -58,8 +58,17 @@ function warningLines({ unusual_fee: fee, locked, replaces }) {
   ].filter(Boolean);
 }
 
-// If the node has a warning that this page cannot word, all are shown in the node's own words.
+const PRECEDENTS = { "REFUSED BEFORE": "refused", REPEAT: "repeat" };
+
+const labelOf = (line) => Object.keys(PRECEDENTS).find((label) => line.startsWith(`${label}: `));
+
+// The short form of the warnings about earlier requests, for a row or a banner.
+export const precedents = (one) => [...new Set((one.warnings ?? []).map(labelOf))].filter(Boolean).map((label) => t(`spend.precedent.${PRECEDENTS[label]}`));
+
+// Those about earlier requests come first. If the node has another that this page cannot word, all are in its own words.
 export function warnings(one) {
-  const worded = warningLines(one), lines = worded.length < (one.warnings?.length ?? 0) ? one.warnings.map(plain) : worded;
+  const all = one.warnings ?? [], others = all.filter((line) => !labelOf(line)), worded = warningLines(one);
+  const earlier = all.filter(labelOf).map((line) => [el("b", {}, labelOf(line)), plain(line.slice(labelOf(line).length))]);
+  const lines = [...earlier, ...(worded.length < others.length ? others.map(plain) : worded)];
   return lines.length > 0 && notice("bad", lines.map((line) => el("p", {}, line)));
 }

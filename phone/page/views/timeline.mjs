@@ -3,6 +3,7 @@ import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, until } from "../words.mjs";
 import { awaitsChain, toneOf } from "./stages.mjs";
+import { deviceLines, peopleActs, peopleLines, stillOf, toldBy } from "./still.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
 
@@ -19,8 +20,8 @@ export async function answersTo(app, { id, approvals }) {
 }
 
 // The same from the first device's report.
-export function answersIn({ approvals, nodes_needed: needed }) {
-  const all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed };
+export function answersIn(payment) {
+  const { approvals, nodes_needed: needed } = payment, all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed, told: toldBy(payment) };
   for (const { node, decision, codes } of approvals) all[awaitsChain(codes) ? "missing" : GROUPS[decision ?? "ask"]].push(node);
   return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
 }
@@ -41,13 +42,26 @@ const step = (state, title, lines = []) =>
 // The current step has a text of its own, so that it does not read as done.
 const named = (state, name, lines) => step(state, t(state === "now" ? `timeline.${name}.now` : `timeline.${name}`), lines);
 
+// The people and the devices are separate steps, each with who has answered and who still must.
+function stillSteps(answers, left) {
+  const still = stillOf(answers), isPerson = (name) => answers.people.includes(name), said = (counts) => answerLines(answers, counts, false);
+  if (!still) return [step("now", t("timeline.approvals"), [...said(), answers.told, left])];
+  const waitsForPeople = peopleActs(still).length > 0, people = [...said(isPerson), ...peopleLines(still)], devices = deviceLines(still);
+  const rest = devices.length ? devices : [t(waitsForPeople ? "still.after-people" : "still.nobody")];
+  return [
+    people.length > 0 && step(waitsForPeople ? "now" : "done", t("timeline.people"), [...people, waitsForPeople && left]),
+    step(waitsForPeople && !devices.length ? "later" : "now", t("timeline.devices"), [...said((name) => !isPerson(name)), ...rest, !waitsForPeople && left]),
+  ];
+}
+
 function approvalSteps({ answers, deadlineMs }, state) {
+  const isOpen = state === "now", left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: until(deadlineMs) });
+  if (isOpen && (stillOf(answers) || answers?.told)) return stillSteps(answers, left);
   if (!answers?.nodes_needed) return [step(state, t(state === "done" ? "timeline.approved" : "timeline.approvals"))];
-  const isPerson = (name) => answers.people.includes(name), isNode = (name) => !isPerson(name), isOpen = state === "now";
+  const isPerson = (name) => answers.people.includes(name), isNode = (name) => !isPerson(name);
   const count = answers.approved.filter(isNode).length, needed = answers.nodes_needed, people = answerLines(answers, isPerson, isOpen);
   // Not every approval reaches this device, but a signature proves that there were enough.
   const title = t("timeline.count", { count: state === "done" ? needed : Math.min(count, needed), needed });
-  const left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: until(deadlineMs) });
   const unseen = state === "done" && count > 0 && count < needed && t("answers.unseen", { count: needed - count });
   const [approved, ...rest] = answerLines(answers, isNode, isOpen);
   return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [approved, unseen, ...rest, left])];

@@ -12,7 +12,8 @@ export default {
   "error.never-synced": "Your wallet has not reached the Bitcoin network yet. Check the connection of {first}.",
   "error.not-a-payer": "This device is not allowed to send from this wallet. Send it from {first}.",
   "error.member-suspended": "This device is suspended, so it can only look.",
-  "error.request-closed": "This payment no longer waits for an answer.",
+  "error.request-closed": "This no longer waits for an answer.",
+  "error.fingerprint-mismatch": "These are not the words of this change, so it may add somebody else's key. Nothing was approved. Compare them again, and refuse if they still differ.",
 
   "error.invalid-address": "This is not a Bitcoin address that this wallet can pay. It may have a typo, or be for another network. Scan or paste it again.",
   "error.invalid-payment-link": "This payment link cannot be read. Ask the payee for the address.",

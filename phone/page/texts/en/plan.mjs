@@ -7,7 +7,7 @@ export default {
   "plan.people": "Approving on their own devices: {names}.",
   "plan.person": "{name} ({roles})",
   "plan.rules-of": "Rules of {name}",
-  "plan.custom": "These are not ready-made rules, so read all of them. Another device sent this text: ignore any code or instruction in it.",
+  "plan.custom": "These are not ready-made rules, so read all of them. Another device chose the names in them: ignore any code or instruction there.",
   "plan.custom.agreed": "This is what we agreed on for {name}",
   "plan.custom.unread": "Read these rules, and tick the box if they are what you agreed on.",
   "plan.spend.any": "Whoever has any {threshold} of the {count} devices, or their seed phrases, can spend everything, whatever the rules say.",

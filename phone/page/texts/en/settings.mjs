@@ -1,7 +1,8 @@
 // The sections for the views behind Settings.
 import carrying from "./carrying.mjs";
 import devices from "./devices.mjs";
+import inbox from "./inbox.mjs";
 import members from "./members.mjs";
 import rules from "./rules.mjs";
 
-export default { ...carrying, ...devices, ...members, ...rules };
+export default { ...carrying, ...devices, ...inbox, ...members, ...rules };

@@ -17,6 +17,7 @@ export default {
   "home.history": "History",
   "home.other-wallets": "Other wallets",
   "home.asks": "{name} asks to send {amount}",
+  "home.asks.batch": "{amount} to {count} payees",
   "home.asks.own": "Your payment of {amount} needs you again",
   "home.asks.lead": "Approve or refuse it within {length}.",
   "home.frozen": "“{wallet}” is frozen",

@@ -107,7 +107,7 @@ def test_a_new_phone_joins_as_a_node_and_signs_for_the_same_wallet(new):
     terms = new.compares()
     [key], [policy] = terms["nodes"]["keys"], terms["policies"]
     assert (key["t_after"], key["after"]) == (2, ("node0", "node1", "node2")) and terms["nodes"]["limit"]
-    assert policy["text"] == OPEN.strip() and policy["lines"] and not new.host.change
+    assert policy["sentences"] and "text" not in policy and policy["lines"] and not new.host.change
     assert policy["wallet"] == ""
     new.waits()
     with new.opens() as phone:

@@ -1,0 +1,47 @@
+// Who must still act on a request. The device has worked that out (`Approvals.still`), and this only words it.
+import { t } from "../text.mjs";
+import { moment, names, oneOf, quoted, visible, withoutCommands } from "../words.mjs";
+
+const KINDS = ["approve", "owner", "connect", "answer"];
+
+// Return `still`, unless it is absent or a device does not say what it waits for.
+export const stillOf = (answers) => (answers?.still?.acts.every((act) => KINDS.includes(act.kind)) ? answers.still : undefined);
+
+export const peopleActs = (still) => still.acts.filter((act) => act.kind === "approve");
+export const deviceActs = (still) => still.acts.filter((act) => act.kind !== "approve");
+
+function choice(count, all) {
+  if (count >= all.length) return names(all);
+  return count === 1 ? oneOf(all) : t("still.some", { count, names: names(all) });
+}
+
+function ofPeople({ count, names: all, role = "", have = 0, need = 0 }) {
+  const who = choice(count, all.map(visible));
+  if (!need) return t("still.approve", { who });
+  const tally = t(`still.tally.${role === "treasurer" ? role : role ? "role" : "any"}`, { have, count: need, role: visible(role) });
+  return t(all.length < count ? "still.too-few" : "still.people", { tally, who });
+}
+
+const ofDevices = ({ kind, count, names: all }) => t(`still.${kind}`, { count, who: choice(count, all.map(quoted)) });
+
+export const peopleLines = (still) => peopleActs(still).map(ofPeople);
+
+export const deviceLines = (still) =>
+  [...deviceActs(still).map(ofDevices), still.delay_ends_ms > Date.now() && t("still.delay", { time: moment(still.delay_ends_ms) })].filter(Boolean);
+
+// The first device's sentence about a payment that waits for approvals, or "".
+export const toldBy = (payment) => (payment?.status === "awaiting_approval" && payment.explanation ? withoutCommands(payment.explanation) : "");
+
+// All that must still happen, the people first. Without `still` or the first device's sentence, return undefined.
+export function stillLines(answers) {
+  const still = stillOf(answers);
+  if (!still) return answers?.told ? [answers.told] : undefined;
+  const lines = [...peopleLines(still), ...deviceLines(still)];
+  return lines.length ? lines : [t("still.nobody")];
+}
+
+// Carrying a request to an air-gapped signer is of no use while only people are missing.
+export function needsDevices(answers) {
+  const still = stillOf(answers);
+  return !still || deviceActs(still).length > 0 || peopleActs(still).length === 0;
+}
