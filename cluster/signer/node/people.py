@@ -56,7 +56,12 @@ class People:
     def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
         subject, said = ticket.subject, self._said(reply, turn)
         turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, said.policy_ms), ticket.wallet_id)
-        self._note_payees(subject, said, turn)
+        self._apply(subject, said, turn)
+
+    def _apply(self, subject: Subject, said: Said, turn: Turn) -> None:
+        """Note what a reply means for the request's payees, and judge the requests that it concerns again."""
+        if self._tickets.precedents.note_reply(subject, said, turn):
+            self._verdicts.again_for_payees(subject, turn)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
                 self._verdicts.again(other, turn, "person-said")
@@ -69,10 +74,6 @@ class People:
         policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
         return Said(reply.header.sender, body.yes, body.said_at_ms, policy_ms)
 
-    def _note_payees(self, subject: Subject, said: Said, turn: Turn) -> None:
-        if self._tickets.precedents.note_reply(subject, said, turn):
-            self._verdicts.again_for_payees(subject, turn)
-
     def _receive_late(self, ended: TicketTrace, reply: Message, coordinator: bytes, turn: Turn) -> None:
         """Apply a reply to an ended request to its payees, or ending the request first would evade a rejection."""
         said, precedents = self._said(reply, turn), self._tickets.precedents
@@ -84,7 +85,7 @@ class People:
         held = precedents.refused.of_spend(said.party, ended.spend_id)
         is_news = all(old.said_at_ms < said.at_ms for old in held) and (bool(held) or not said.yes)
         if is_news and self._tickets.people.is_newer(reply) and (subject := precedents.read_ended(ended)):
-            self._note_payees(subject, said, turn)
+            self._apply(subject, said, turn)
         # A receipt for a request that is signed or booked would pass for a promise that it is stopped.
         if not said.yes and ended.state in (State.REFUSED, State.CLOSED):
             receipt = PersonReceipt(ended.spend_id, said.party, False, said.at_ms)

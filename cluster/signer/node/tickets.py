@@ -196,6 +196,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             not reply.word.yes or (reply.freezes >= freezes and (begun or wall_ms <= reply.until_ms))
         )
         people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
+        people = tuple(
+            one for one in people if not one.yes or not self._has_rejected_since(spend_id, one.identity)
+        )
         wait = self._waits.start_of(spend_id, ticket)
         peers = PeerReplies(
             ticket.votes.has_verdicts,
@@ -208,6 +211,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return Replies(
             owner, people, wait, peers, self.precedents.refused.concerning(ticket.subject), is_waiting
         )
+
+    def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
+        """Return True if an approver's latest reply is the rejection of an ended request, which `people` lacks."""
+        stated, records = (
+            self.people.stated(spend_id, person),
+            self.precedents.refused.of_spend(person, spend_id),
+        )
+        return stated is not None and any(r.payments and r.said_at_ms >= stated.said_at_ms for r in records)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.

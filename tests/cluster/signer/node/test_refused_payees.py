@@ -244,6 +244,26 @@ def test_it_counts_at_nodes_where_the_request_has_already_ended():
     assert office.awaited(office.pay(coins="b")) == {"ann", "bob"}
 
 
+def test_a_rejection_of_an_ended_request_ends_her_approval_of_the_same_transaction():
+    office = Office()
+    world, first = office.world, office.pay()
+    office.warnings(first, "ann")
+    ids = [first.subject.request_id]
+    world.perform(
+        "client", world.client.close_requests(office.wallet.wallet_id, ids, world.now, world.entropy())
+    )
+    world.run(ms=1_000)
+    again = office.pay()
+    office.approve(again, "ann")
+    office.restart()
+    assert world.node("node0").ticket(first.subject.request_id) is None
+    office.approve(first, "ann", yes=False)
+    assert world.person("ann").views[first.subject.request_id].is_delivered
+    assert not office.approve(again, "bob")
+    assert not office.approve(again, "tom")
+    assert office.approve(again, "ann")
+
+
 def test_a_client_cannot_evade_it_by_withdrawing_the_request_first():
     office = Office()
     world, first = office.world, office.pay()
