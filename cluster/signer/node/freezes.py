@@ -220,12 +220,12 @@ class FreezeHandler:
             freeze.left_ms(turn.now.wall_ms, self.most_ms(wallet_id)),
             holds.last_by(wallet_id, issuer),
         )
-        policy_ms = self._judge.budget_time(turn.now)
-        if not left_ms or (last is not None and policy_ms < last.heard_ms + ONCE_IN_MS):
-            return False
-        # The 30 days count from the signature, or this node would refuse the issuer's next freeze.
+        # The 30 days count between signatures, or a relayer could start a refused freeze later and use up the next.
         age_ms = max(0, turn.now.wall_ms - freeze.header.expires_at_ms + FREEZE_LIFE_MS)
-        self._store_freeze(freeze, freeze.body, max(0, policy_ms - age_ms), left_ms, turn)
+        signed_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
+        if not left_ms or (last is not None and signed_ms < last.heard_ms + ONCE_IN_MS):
+            return False
+        self._store_freeze(freeze, freeze.body, signed_ms, left_ms, turn)
         return True
 
     def running(self, turn: Turn) -> Iterator[SignedMessage]:

@@ -138,6 +138,19 @@ def test_an_issuer_still_freezes_once_in_thirty_days_counted_from_its_signature(
     assert left_ms(world, wallet, "node2")
 
 
+def test_a_freeze_that_was_signed_too_early_cannot_be_held_back_until_the_thirty_days_end():
+    world, wallet = made()
+    passes(world, signed(world, wallet, "eva", ago_ms=0))
+    world.wait(29 * DAY_MS)
+    early = signed(world, wallet, "eva", ago_ms=0, label=b"2")
+    passes(world, early)
+    world.wait(DAY_MS + 2 * HOUR_MS)
+    passes(world, early)
+    assert not left_ms(world, wallet, "node2")
+    passes(world, signed(world, wallet, "eva", ago_ms=0, label=b"3"))
+    assert left_ms(world, wallet, "node2") == pytest.approx(3 * DAY_MS, abs=10_000)
+
+
 @pytest.mark.parametrize("older", ["coord", "node2"])
 def test_a_machine_of_release_13_is_sent_no_list(older):
     world, wallet = made()
