@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from assent._client.signing.events import date_of, still_text
+from assent._client.signing.events import date_of, lacking_view, still_text
 from assent.cli.output import foreign
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
@@ -53,7 +53,7 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     """Return a request's status at a node, who has answered, and where to find the number that approval needs."""
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
     if request.state == "open" and awaits_chain(request.codes):
-        status = "waiting for a fresh view of the chain; `assent status` shows the oracles"
+        status = f"waiting for {lacking_view(request.codes)}; `assent status` says why"
     if request.payment_progress:
         status = f"ended; the payment through channels {'is paid' if request.payment_progress == 'paid' else 'failed'}"
     rows = [f"  status: {status}"]

@@ -13,7 +13,7 @@ from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import request_number
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_FRESH, CHAIN_TAGS, awaits_chain
 
 ABSENCES = {
     "unreachable": "cannot be reached",
@@ -33,6 +33,11 @@ def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
     reasons = reason_codes(codes)
     return f"{text} ({', '.join(reasons)})" if reasons else text
+
+
+def lacking_view(codes: Collection[str]) -> str:
+    """Return what a node lacks that cannot judge a request yet. After a restart, that is usually its clock."""
+    return f"{'a confirmed clock or ' * (CHAIN_FRESH in codes)}a fresh view of the chain"
 
 
 def needs_owner(codes: Collection[str]) -> bool:
@@ -242,7 +247,7 @@ class NodeDelays(Event, frozen=True):
     def describe(self) -> str:
         """Return the node's name and the command that explains the delay."""
         if awaits_chain(self.codes):
-            waits = with_codes(f"{self.node} waits for a fresh view of the chain", self.codes)
+            waits = with_codes(f"{self.node} waits for {lacking_view(self.codes)}", self.codes)
             return f"{waits}; if this takes more than a minute, run `assent doctor` on {self.node}"
         command = f"`assent explain {_short(self.request_id)}`"
         return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"

@@ -34,7 +34,7 @@ REMEDIES = {
 
 VIEW_REMEDIES = {
     CHAIN_QUORUM: "too few oracles answer or agree; check that they run, and that the policy has their right keys",
-    CHAIN_FRESH: "what is known is too old; check the clocks, and the oracles' chain backends",
+    CHAIN_FRESH: "check the clocks, that enough other nodes run to confirm them, and any oracles' chain backends",
     CHAIN_BEHIND: "other nodes know later blocks; check the chain backends, the oracles' too",
     CHAIN_SLOW: "too few blocks have come lately; check that the oracles' chain backends have peers",
 }

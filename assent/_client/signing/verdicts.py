@@ -29,6 +29,7 @@ from assent._client.signing.events import (
     RequestIdentified,
     SignersAwaited,
     delay_text,
+    lacking_view,
     needs_owner,
     still_text,
     with_codes,
@@ -266,7 +267,7 @@ class Verdicts:
                 advice.append(remedies[code].format(nodes=nodes))
                 continue
             doctor = f"run `assent doctor` on {nodes}"
-            whole = f"no fresh view of the chain on {nodes} ({code}): {VIEW_REMEDIES[code]}; {doctor}"
+            whole = f"waiting for {lacking_view([code])} on {nodes} ({code}): {VIEW_REMEDIES[code]}; {doctor}"
             is_repeat = not is_early and RemedyKnown(whole) in self._reported
             advice.append(f"for {code}, {doctor}" if is_repeat else whole)
         return advice
@@ -408,7 +409,7 @@ def short_request_id(view: SigningView) -> str:
 def decided(decision: Decision, codes: Collection[str]) -> str:
     """Describe a node's decision in words, such as `approves` or `asks its owner`."""
     if decision is Decision.WAIT and awaits_chain(codes):
-        return "waits for its oracles"
+        return f"waits for {lacking_view(codes)}"
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
     is_theirs = not needs_owner(codes)

@@ -128,7 +128,8 @@ def _willing(
             yield _Node(entry.name, index, seat, "answer")
         else:
             codes = stance.codes
-            needs = tuple(tallies_in(codes)), tuple(people_in(codes)), delay_end_in(codes) or 0
+            named = tuple(name for name in people_in(codes) if any(p.name == name for p in roster.people))
+            needs = tuple(tallies_in(codes)), named, delay_end_in(codes) or 0
             yield _Node(
                 entry.name, index, seat, _own_act(stance, *map(bool, needs)), stance.conditions, *needs
             )

@@ -8,11 +8,12 @@ from worlds.spends import STRANGER, payment
 from worlds.started import StartedWorld
 
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.events import date_of
-from assent._client.signing.verdicts import Verdicts, awaited_text
-from assent.cli.request_rows import approval_rows
+from assent._client.signing.events import NodeDelays, date_of
+from assent._client.signing.verdicts import Verdicts, awaited_text, decided
+from assent.cli.request_rows import approval_rows, status_rows
 from assent.events import Level
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
+from cluster.admin.request_shown import request_shown
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.signer.node.owner_commands import Answer
@@ -172,3 +173,31 @@ def test_a_node_that_lies_about_people_cannot_lengthen_the_advice():
         liar.verdict, codes=("policy-ask-people", "people-0-of-99-x", "needs-person-mallory")
     )
     assert at_client(world, view).text == "0 of 2 treasurers; 2 of ann, bob and tom must approve"
+
+
+def test_a_needed_node_that_lies_cannot_name_strangers_as_approvers():
+    world = mixed(TWO, TWO)
+    view = requested(world)
+    liar = view.nodes[world.seats["node0"].identity.public]
+    liar.verdict = replace(liar.verdict, codes=(*liar.verdict.codes, "needs-person-support-at-evil-example"))
+    assert at_client(world, view).text == "0 of 2 treasurers; 2 of ann, bob and tom must approve"
+
+
+def test_a_restarted_node_that_waits_for_its_clock_is_not_said_to_wait_for_oracles():
+    week = "days: [mon, tue, wed, thu, fri, sat, sun]"
+    policy = f"{TWO}zone: UTC\ndeny: [{{name: closed, unless: {{{week}}}, when: {{pays_any: anyone}}}}]\n"
+    world = mixed(policy, policy, policy)
+    view = requested(world)
+    for name in ("node1", "node2"):
+        world.stop(name)
+    world.restart("node0")
+    world.run(ms=20_000)
+    verdict, node = view.nodes[world.seats["node0"].identity.public].verdict, world.node("node0")
+    assert verdict.codes == ("policy-chain-fresh",)
+    shown = request_shown(node, world.watch.judges["node0"], node.ticket(view.subject.request_id), world.now)
+    verdicts = Verdicts(world.roster)
+    [waiting] = [event.describe() for event in verdicts.events(view) if isinstance(event, NodeDelays)]
+    for text in (decided(verdict.decision, verdict.codes), waiting, status_rows(shown, ())[0]):
+        assert "a confirmed clock" in text
+        assert "oracles" not in text
+    assert "enough other nodes run to confirm" in verdicts.remedies()[0]
