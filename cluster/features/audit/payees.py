@@ -9,6 +9,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeProposal, PayeeReport, PayeeState
+from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement
@@ -25,11 +26,14 @@ class AddedPayees:
     def __init__(self, me: bytes) -> None:
         self._me, self._book = me, PayeeBook()
         self._policies: dict[bytes, PolicyRecord] = {}
+        self._restored_ms = 0
 
     def fault(self, entry: Entry, roster: Roster, suspended: Collection[bytes]) -> str:
         """Take the next record, and return what is wrong with it, or ""."""
         if isinstance(entry.body, PolicyRecord):
             self._policies[entry.wallet_id] = entry.body
+        if isinstance(entry.body, RecoveredRecord):
+            self._restored_ms = max(self._restored_ms, entry.body.at_ms)
         if not isinstance(entry.body, PayeeStatement):
             return ""
         try:
@@ -47,6 +51,8 @@ class AddedPayees:
         return fault and f"added a payee to its policy with {fault}"
 
     def _lacks(self, dossier: Dossier, roster: Roster, suspended: Collection[bytes]) -> str:
+        if dossier.proposal.made_at_ms <= self._restored_ms:
+            return ""  # a restored node only takes back its earlier report
         record = self._policies.get(dossier.wallet_id) or self._policies.get(NO_WALLET)
         try:
             rule = ChangeRule() if record is None else rule_of(profile_of_texts(record.text, record.base))

@@ -54,12 +54,14 @@ class Dossier:
     digest: bytes = b""
 
     @classmethod
-    def of(cls, message: Message) -> Dossier:
-        """Begin the dossier of a verified proposal."""
+    def of(cls, message: Message, *statements: Message) -> Dossier:
+        """Begin the dossier of a verified proposal, with any verified replies and reports."""
         header = message.header
         assert isinstance(message.body, PayeeProposal)
         dossier = cls(header.request_id, header.wallet_id, header.sender, message.body, message.signed)
         dossier.replies[header.sender], dossier.digest = True, digest_of(dossier.packed())
+        for statement in statements:
+            dossier.add(statement)
         return dossier
 
     def is_news(self, message: Message) -> bool:
@@ -119,13 +121,18 @@ class Dossier:
         return replace(report, demands=tuple(map(reduced, report.demands)))
 
     def state(self, wall_ms: int) -> str:
-        """Return the state that most nodes report. A tie counts as pending if that is among the tied states."""
+        """Return the state that most nodes report. A tie counts as pending if that is among the tied states.
+
+        Nodes that do not take it count only once it is pending nowhere, since the others may be enough to pay.
+        """
         unended = PayeeState.EXPIRED if self.proposal.expires_at_ms <= wall_ms else PayeeState.PENDING
         if not self.replies[self.proposer]:
             unended = PayeeState.CANCELLED
         states = Counter(
             unended if it.state == PayeeState.PENDING else it.state for it in self.reports.values()
         )
+        if states[PayeeState.PENDING]:
+            del states[PayeeState.NOT_TAKEN]
         return max(states, key=lambda state: (states[state], state == unended), default=unended)
 
     def awaits(self, who: bytes, roster: Roster, wall_ms: int) -> bool:
@@ -221,11 +228,8 @@ class PayeeBook:
         if dossier is not None:
             return list(_news(dossier, packed.statements, roster))
         proposal = read_proposal(packed.proposal, roster, wall_ms)
-        dossier = Dossier.of(proposal)
-        news = list(_news(dossier, packed.statements, roster))
-        for message in news:
-            dossier.add(message)
-        return [proposal, *news] if self.has_room(dossier, roster, wall_ms) else []
+        news = [proposal, *_news(Dossier.of(proposal), packed.statements, roster)]
+        return news if self.has_room(Dossier.of(*news), roster, wall_ms) else []
 
     def has_room(self, new: Dossier, roster: Roster, wall_ms: int) -> bool:
         """Return True if a dossier that is not in the book may be kept."""

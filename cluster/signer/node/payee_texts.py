@@ -34,6 +34,14 @@ def scripts_in(proposal: PayeeProposal, profile: Profile) -> frozenset[bytes]:
     return frozenset[bytes]().union(*(scripts_of(address, profile.network) for address in proposal.addresses))
 
 
+def is_among(proposal: PayeeProposal, profile: Profile, listed: frozenset[bytes]) -> bool:
+    """Return True if all the scripts that a proposal adds are among those that a profile lists."""
+    try:
+        return scripts_in(proposal, profile) <= listed
+    except ValueError:
+        return False
+
+
 def paying_tiers(profile: Profile) -> list[str]:
     """Return the names of the tiers that use the list of `change.payees`."""
     inherited = [] if profile.base is None else paying_tiers(profile.base)

@@ -25,11 +25,13 @@ from cluster.protocol.requests.payee_words import LAST_APPROVAL, date, describe_
 from cluster.protocol.requests.policy_changes import may_send
 from cluster.signer.judge.profiles import texts_of
 from cluster.signer.node.payee_rule import PayeeRule, Surroundings
-from cluster.signer.node.payee_texts import scripts_in, with_proposed
+from cluster.signer.node.payee_texts import is_among, with_proposed
 from cluster.signer.peers.ages import Age, AgeHandler
 
 _DATE_SLACK_MS = 60_000
 """A receipt is signed again only if the end of its cooldown has moved further than this."""
+
+_ADDED = frozenset({PayeeState.IN_FORCE, PayeeState.REMOVED})
 
 
 class PayeeHandler(PayeeRule):
@@ -41,15 +43,15 @@ class PayeeHandler(PayeeRule):
         super().__init__(node)
         self._is_clock_checked = True
         self._asked: set[bytes] = set()
-        self._has_new_policy = False
+        self._may_lack_payees = False
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
         super().apply(entry, wallet_id)
-        self._has_new_policy |= isinstance(entry, PolicyRecord)
+        self._may_lack_payees |= isinstance(entry, PolicyRecord)
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
-        """Return False for a record of a proposal that expired long ago, unless its payee is in force here."""
+        """Return False for a record of a proposal that expired long ago, unless it has added a payee."""
         return self.sync.book.needs(entry)
 
     # Queries.
@@ -158,27 +160,41 @@ class PayeeHandler(PayeeRule):
 
     def _take(self, news: list[Message], turn: Turn) -> None:
         header, first = news[0].header, news[0].body
-        if isinstance(first, PayeeProposal) and (
-            first.expires_at_ms <= self._latest_ms(turn) or self._roster.has_left(header.sender)
-        ):
+        dossier = self.dossiers.get(header.request_id) or Dossier.of(*news)
+        is_new = isinstance(first, PayeeProposal)
+        is_over = dossier.proposal.expires_at_ms <= self._latest_ms(turn) or self._roster.has_left(
+            dossier.proposer
+        )
+        if is_new and is_over and not dossier.is_added(self._roster):  # an added one still gives its name
             return
-        # Only this node's log says what it has decided.
-        others = [it for it in news if (it.header.kind, it.header.sender) != (Kind.PAYEE_REPORT, self._me)]
-        self.sync.keep(others, turn)
-        if isinstance(first, PayeeProposal):
-            dossier = self.dossiers[header.request_id]
+        self.sync.keep([message for message in news if self._believes(message, dossier)], turn)
+        if is_new and not is_over:
             wallet = self.wallet_name(dossier)
             turn.notify(Notice(dossier.id, wallet or "", headline(dossier, self._roster, wallet)))
 
+    def _believes(self, message: Message, dossier: Dossier) -> bool:
+        """Return False for this node's own report, since only its log says what it has decided.
+
+        A restored node takes back an earlier report that it has the payee, or it could never withdraw that. It adds
+        nothing to its policy for it.
+        """
+        if not isinstance(message.body, PayeeReport) or message.header.sender != self._me:
+            return True
+        is_forgotten = message.body.state in _ADDED and dossier.proposal.made_at_ms <= self._restored_ms
+        self._may_lack_payees |= is_forgotten
+        return is_forgotten
+
     def tick(self, turn: Turn) -> int | None:
         """Advance each pending proposal, and tell the coordinators. Return the next deadline."""
+        # A removal is kept too, since a coordinator that has missed it would go on giving out the name.
         self.sync.book.forget(
-            self._judge.budget_time(turn.now), lambda it: self.state_of(it) == PayeeState.IN_FORCE
+            self._judge.budget_time(turn.now),
+            lambda it: self.state_of(it) in _ADDED or it.is_added(self._roster),
         )
         if not self.dossiers and not any(link.holds is not None for link in self.sync.links.values()):
             return None
         dues = [self._advance(dossier, turn) for dossier in self.pending()]
-        if self._has_new_policy:
+        if self._may_lack_payees:
             self._note_removals(turn)
         asked = {question.subject: question for question in self.questions(turn.now)}
         for subject in sorted(asked.keys() - self._asked):
@@ -223,13 +239,13 @@ class PayeeHandler(PayeeRule):
 
     def _note_removals(self, turn: Turn) -> None:
         """Report the payees that the owner's policy no longer lists, so that no client learns their names."""
-        self._has_new_policy, listed = False, dict[bytes, frozenset[bytes]]()
+        self._may_lack_payees, listed = False, dict[bytes, frozenset[bytes]]()
         for dossier in (it for it in self.dossiers.values() if self.state_of(it) == PayeeState.IN_FORCE):
             if (profile := self._judge.profiles.profile_for(dossier.wallet_id)) is None:
                 continue
             if profile.digest not in listed:
                 listed[profile.digest] = profile.listed_scripts
-            if not scripts_in(dossier.proposal, profile) <= listed[profile.digest]:
+            if not is_among(dossier.proposal, profile, listed[profile.digest]):
                 self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
                 payee = " ".join(filter(None, (*dossier.proposal.addresses, dossier.proposal.name)))
                 text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
