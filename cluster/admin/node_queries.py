@@ -11,7 +11,7 @@ from msgspec import UNSET, Struct
 from cluster.admin import replies, requests, status_replies
 from cluster.admin.facts import called, complaints_shown
 from cluster.admin.node_facts import backup_file_of, chain_shown, grants_facts, heads_facts, wallet_of_node
-from cluster.admin.payee_views import shown_at_node
+from cluster.admin.payee_verbs import payees_shown
 from cluster.admin.pending import (
     ChangeList,
     CopyAwaited,
@@ -103,7 +103,7 @@ class NodeQueries:
             return self._plan(plan, lines)
         if (request := ticket or self._node.signing.tickets.ended.get(subject_id)) is not None:
             return self._ticket(request, now, lines)
-        if payees := shown_at_node(self._node, policy_ms if now is None else now.wall_ms, subject_id.hex()):
+        if payees := payees_shown(self._node, policy_ms if now is None else now.wall_ms, subject_id.hex()):
             return payees[0]
         return find_changes(self._node, subject_id.hex(), policy_ms)[0]
 
@@ -209,7 +209,7 @@ class NodeQueries:
                 if key.hex().startswith(prefix) or ticket.subject.has_transaction(prefix)
             ),
             *(self._ticket(trace, now) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
-            *shown_at_node(self._node, now.wall_ms, prefix),
+            *payees_shown(self._node, now.wall_ms, prefix),
             *find_changes(self._node, prefix, self._judge.budget_time(now)),
         ]
         return matches[:MAX_FOUND]

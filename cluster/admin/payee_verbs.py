@@ -3,23 +3,37 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import TYPE_CHECKING
 
 from cluster.admin.facts import called
 from cluster.admin.payee_requests import GetPayeeNames, ListPayees, PayeeList, PayeeNames, ProposePayee
-from cluster.admin.payee_views import shown_at_node
+from cluster.admin.pending import PayeeProposed
 from cluster.admin.policies import wallet_named
 from cluster.admin.verbs import Controlled, Proof, Result, Verb, query
 from cluster.errors import PeerError
-from cluster.io.settings.payees import with_payee
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
-from cluster.signer.node.payee_rule import Surroundings
-from cluster.signer.node.payees import PayeeHandler
+from cluster.signer.node.payee_gate import PayeeGate
 
-__all__ = ["PAYEES"]
+if TYPE_CHECKING:
+    from cluster.signer.node.payees import PayeeHandler
+
+__all__ = ["PAYEES", "payees_shown"]
 
 
-def _load(node: Node) -> PayeeHandler:
+def _load(node: Node) -> PayeeGate:
+    node.policies.payee_gate = PayeeGate(partial(_load_handler, node))
+    return node.policies.payee_gate
+
+
+def _load_handler(node: Node) -> PayeeHandler:
+    with node.parts.guard():
+        # Imported late, and all together: whatever shows a proposal is loaded before the node stores one.
+        import cluster.admin.payee_views  # noqa: F401
+        from cluster.io.settings.payees import with_payee
+        from cluster.signer.node.payee_rule import Surroundings
+        from cluster.signer.node.payees import PayeeHandler
+
     surroundings = Surroundings(
         node.roster,
         node.me,
@@ -30,13 +44,21 @@ def _load(node: Node) -> PayeeHandler:
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )
-    node.policies.payees = PayeeHandler(surroundings)
-    return node.policies.payees
+    return PayeeHandler(surroundings)
+
+
+def payees_shown(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:
+    """Return a node's open proposals, or else those in any state whose id starts with `prefix`."""
+    if node.policies.payees is None:
+        return []
+    from cluster.admin.payee_views import shown_at_node  # loaded with the handler
+
+    return shown_at_node(node, wall_ms, prefix)
 
 
 def _propose(node: Node, request: ProposePayee, now: Now, entropy: bytes) -> Result:
-    handler, wallet_id, made = node.policies.payees, wallet_named(node, request.wallet), []
-    assert handler is not None  # the feature is always loaded
+    assert node.policies.payee_gate is not None  # the feature is always loaded
+    handler, wallet_id, made = node.policies.payee_gate.opened(), wallet_named(node, request.wallet), []
     if not handler.sync.links:
         raise PeerError(
             "no coordinator of Assent 0.14 or later has greeted this node; start or upgrade one, "
@@ -47,7 +69,7 @@ def _propose(node: Node, request: ProposePayee, now: Now, entropy: bytes) -> Res
     step = node.visited(
         lambda turn: made.append(handler.propose(addresses, request.name, wallet_id, turn)), now, entropy
     )
-    return shown_at_node(node, now.wall_ms, made[0].id.hex())[0], step
+    return payees_shown(node, now.wall_ms, made[0].id.hex())[0], step
 
 
 def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
@@ -57,7 +79,7 @@ def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
 
 def _verbs(node: Node) -> list[Verb]:
     return [
-        query(ListPayees, lambda request, now: PayeeList(shown_at_node(node, now.wall_ms))),
+        query(ListPayees, lambda request, now: PayeeList(payees_shown(node, now.wall_ms))),
         query(GetPayeeNames, partial(_names, node)),
         Verb(ProposePayee, Proof.OWNER, partial(_propose, node)),
     ]

@@ -56,7 +56,8 @@ class Proposing:
             made = [person.payees.proposed]
         else:
             node, made = self.node(who), []
-            act = lambda turn: made.append(node.policies.payees.propose([to], name, wallet_id, turn))  # noqa: E731
+            handler = node.policies.payee_gate.opened()
+            act = lambda turn: made.append(handler.propose([to], name, wallet_id, turn))  # noqa: E731
             self.perform(who, node.visited(act, self.now, self.entropy()))
         self.run(ms=500)
         return made[0].id

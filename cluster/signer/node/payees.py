@@ -13,8 +13,6 @@ from msgspec.structs import replace
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.hello import reads_release_14
-from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeReport, PayeeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -36,8 +34,6 @@ _ADDED = frozenset({PayeeState.IN_FORCE, PayeeState.REMOVED})
 
 class PayeeHandler(PayeeRule):
     """Stores proposed payees with their replies, reports on each, and adds those that have met the policy's rule."""
-
-    kinds = frozenset({Kind.PAYEES})
 
     def __init__(self, node: Surroundings) -> None:
         super().__init__(node)
@@ -138,13 +134,6 @@ class PayeeHandler(PayeeRule):
             self._add(dossier, turn)
 
     # Messages and timers.
-
-    def greeted(self, hello: Header, *, is_rescue_only: bool) -> None:
-        """Exchange dossiers with a coordinator from now on, if it carries them."""
-        if reads_release_14(hello.session_id) and not is_rescue_only:
-            self.sync.link(hello.sender, hello.boot_id)
-        else:
-            self.sync.links.pop(hello.sender, None)
 
     def time_on_phone(self, peers: AgeHandler, is_clock_checked: bool, turn: Turn) -> None:
         """Take the ages from the peers. A thief can set the wall clock, so it counts only if a coordinator's agrees."""

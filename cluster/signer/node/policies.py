@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
@@ -19,10 +20,13 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.profiles import Profiles, Texts
 from cluster.signer.node.own_changes import Changes, Pending
 from cluster.signer.node.owner_commands import Answer
-from cluster.signer.node.payees import PayeeHandler
+from cluster.signer.node.payee_gate import PayeeGate
 from cluster.signer.node.peer_changes import PeerChanges
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.ages import Age, AgeHandler
+
+if TYPE_CHECKING:
+    from cluster.signer.node.payees import PayeeHandler
 
 _RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.PAYEES})
 
@@ -38,7 +42,7 @@ class PolicyHandler:
         self._wallets = wallets
         self.own = Changes(roster, me, judge)
         self.heard = PeerChanges(roster, me, judge, wallets)
-        self.payees: PayeeHandler | None = None
+        self.payee_gate: PayeeGate | None = None
         """Set by the feature, which gives the handler a way to edit a policy's text."""
         self._ages = ages
         ages.sources += (self.heard.age_ms, self.payee_age_ms)
@@ -55,6 +59,11 @@ class PolicyHandler:
     def profiles(self) -> Profiles:
         """The active profiles."""
         return self._judge.profiles
+
+    @property
+    def payees(self) -> PayeeHandler | None:
+        """The handler of proposed payees, or None until this node has had a proposal."""
+        return None if self.payee_gate is None else self.payee_gate.handler
 
     def payee_age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
         """Return how long this node has known a proposed payee, or None."""
@@ -123,9 +132,9 @@ class PolicyHandler:
         """Handle a relayed message about a policy change from another node or an approver."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a policy")
         if inner.header.kind is Kind.PAYEES:  # a bundle wraps them
-            if self.payees is None or inner.header.sender != message.header.sender:
+            if self.payee_gate is None or inner.header.sender != message.header.sender:
                 raise BadMessage("letter-sender", "the wrapped payees are not from the coordinator")
-            self.payees.receive(inner, turn)
+            self.payee_gate.receive(inner, turn)
         elif inner.header.kind is Kind.POLICY_CHANGE:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:

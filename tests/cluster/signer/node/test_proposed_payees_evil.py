@@ -26,7 +26,7 @@ from cluster.signer.node.payee_texts import with_proposed
 
 
 def known(world: SupplierWorld) -> int:
-    return sum(len(world.node(name).policies.payees.dossiers) for name in world.node_names)
+    return sum(len(world.node(name).policies.payee_gate.opened().dossiers) for name in world.node_names)
 
 
 @pytest.mark.parametrize("stolen", ["ann", "ben", "node0"])

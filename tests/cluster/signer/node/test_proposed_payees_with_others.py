@@ -8,7 +8,7 @@ from worlds.channel_members import Nodes
 from worlds.members import MemberWorld
 from worlds.rescuing import RescueWorld, gathered
 from worlds.seeded import SeededNodeWorld, datadir_in, recovered
-from worlds.spends import RESCUE
+from worlds.spends import RESCUE, STRANGER, payment
 from worlds.suppliers import (
     ACME,
     COMPANY,
@@ -23,6 +23,7 @@ from worlds.suppliers import (
 from worlds.twins import unlike
 
 from cluster.admin.payee_views import shown_at_approver
+from cluster.errors import StateError
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeReport
 from cluster.protocol.records.log import NO_WALLET
@@ -185,3 +186,23 @@ def test_a_payee_that_only_a_minority_takes_stays_in_the_inbox_of_those_who_may_
     [shown] = shown_at_approver(world.fetch("cara"), world.now.wall_ms)
     assert (shown.state, "cancel" in shown.can) == ("pending", True)
     assert world.propose_payee("ann") == payee_id
+
+
+def test_a_node_that_cannot_load_the_code_says_so_once_signs_on_and_catches_up_after_a_restart() -> None:
+    def fails():
+        raise StateError("upgraded on disk", code="restart-needed")
+
+    world = SupplierWorld(t=3, n=3)
+    assert world.node("node0").policies.payees is None
+    world.node("node0").parts.guard, perform, codes = fails, world.perform, []
+    world.perform = lambda name, step: (codes.extend(it.code for it in step.notify), perform(name, step))
+    payee_id = world.add()
+    assert (codes.count("restart-needed"), world.listing()) == (1, {"node1", "node2"})
+    view = world.request(world.wallet, payment(world.wallet, script=STRANGER))
+    for name in ("ann", "ben"):
+        world.look_up(name)
+        world.says(name, view.subject.request_id, True)
+    assert world.run(lambda: view.final is not None)
+    world.restart("node0")
+    world.settle(11_000)
+    assert world.ends(payee_id, "node0") == {("pending", "none")}

@@ -51,7 +51,7 @@ def test_a_device_of_release_13_exports_no_proposal_since_it_could_not_import_th
     world.restart("client")
     world.run(ms=2_000)
     world.round_trip()
-    assert not world.keepers["node2"].visit.node.policies.payees.dossiers
+    assert world.keepers["node2"].visit.node.policies.payees is None
 
 
 def test_a_phone_asks_its_owner_after_the_cooldown_even_if_they_consented_before(monkeypatch) -> None:
