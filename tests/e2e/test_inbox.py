@@ -200,7 +200,8 @@ def propose_supplier(company, name: str) -> str:
 
 def test_a_treasurer_reads_the_address_of_a_policy_change_and_answers_it(company):
     change = propose_supplier(company, "office")
-    for words in (("pending",), ("policy", "consent", change[:8]), ("approve", change[:8])):
+    assert company("anna", "approve", change[:8], exits=2)["error"]["code"] == "invalid-id"
+    for words in (("pending",), ("policy", "consent", change[:8]), ("approve", change[:16])):
         screen = company.text("anna", *words)
         assert f'{SUPPLIER}  (the proposer calls it "acme")' in screen and "at the earliest" in screen
     assert f"to stop it: `assent refuse {change[:16]}`, by 20" in company.text("anna", "pending")
@@ -215,9 +216,12 @@ def test_a_payee_is_answered_in_the_inbox(company):
     for name, command in (("ben", "pending"), ("ben", "requests"), ("office", "pending")):
         screen = company.text(name, command)
         assert SUPPLIER in screen and f"`assent refuse {payee[:16]}`" in screen
-    assert SUPPLIER in company.text("ben", "approve", payee[:8])
+    # A stolen device can give its proposal an id that begins like a txid, or like a key such as 20270131.
+    for name in ("ben", "office"):
+        assert company(name, "approve", payee[:12], exits=2)["error"]["code"] == "invalid-id"
+    assert SUPPLIER in company.confirms("ben", "approve", payee[:8])
     assert company("ben", "pending")["others"][0]["missing"] == []
-    assert company("office", "approve", payee[:8])["payee"]["name"] == "acme"
+    assert company("office", "approve", payee[:16])["payee"]["name"] == "acme"
     company.text("anna", "refuse", payee[:8])
     eventually(lambda: company("office", "pending")["others"] == [])
 

@@ -11,7 +11,7 @@ from assent._client.approver.payees import find_payees, list_payees
 from assent._client.approver.policy_changes import find_change, list_changes
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from assent._device.approvals import only_match
-from assent._device.inbox.found import Found, id_digits, no_open_request, unknown_id
+from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent._device.members.voters import ApproverVoter
 from assent.events import Progress
 from cluster.admin.member_replies import MemberChange, MembersShown
@@ -87,7 +87,7 @@ def find_at_approver(connection: PersonConnection, typed: str, progress: Progres
         if view := _if_known(lambda: find_request(connection, digits, progress)):
             return Found(view, view.subject.request_id.hex())
         if change := _if_known(lambda: find_change(connection, digits, progress)):
-            return Found(change, change.terms.id.hex())
+            return found_proposal(change, change.terms.id.hex(), digits)
         if found := _find_proposal(connection, digits) or _find_transaction(connection, digits, progress):
             check_prefix(connection.datadir, digits, bytes.fromhex(found.id))
             return found
@@ -113,7 +113,7 @@ def _find_proposal(connection: PersonConnection, digits: str) -> Found[Entry] | 
     matches: list[PayeeProposed | MemberChange] = [*find_payees(connection, digits)]
     matches += [change for change in _members(connection).changes if change.id.startswith(digits)]
     entry = only_match(matches, digits, "assent pending") if matches else None
-    return None if entry is None else Found(entry, entry.id)
+    return None if entry is None else found_proposal(entry, entry.id, digits)
 
 
 def _find_transaction(connection: PersonConnection, digits: str, progress: Progress) -> Found[Entry] | None:

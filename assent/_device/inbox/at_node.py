@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from assent._client.members.news import members_if_known
 from assent._device.approvals import only_match, with_fingerprint
-from assent._device.inbox.found import Found, id_digits, no_open_request, unknown_id
+from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent.node import Node
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown
@@ -62,6 +62,8 @@ def find_at_node(node: Node, typed: str) -> Found[Matter | MemberChange]:
         matches += [change for change in (members.changes if members else ()) if change.id.startswith(digits)]
         if matches:
             entry = only_match(matches, digits, "assent pending")
+            if isinstance(entry, PayeeProposed):
+                return found_proposal(entry, entry.id, digits)
             return Found(entry, entry.id)
     return _find_payment(node, typed)
 

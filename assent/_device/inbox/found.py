@@ -9,8 +9,9 @@ from assent._client.payments.request_ids import PaymentRequest
 from cluster.errors import UsageError, one_line
 from policy.profile.wording import shown
 
-__all__ = ["Found", "id_digits", "no_open_request", "unknown_id"]
+__all__ = ["Found", "found_proposal", "id_digits", "no_open_request", "unknown_id"]
 
+T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 
@@ -32,9 +33,18 @@ class Found(Generic[T_co]):
         """Raise UsageError if there is a doubt. Call it before an approval that no person confirms."""
         if self.doubt:
             raise UsageError(
-                f"{self.doubt}; without a confirmation, check request {self.id[:16]} and give that id",
+                f"{self.doubt}; without a confirmation, check {self.id[:16]} and give that id",
                 code="invalid-id",
             )
+
+
+def found_proposal(entry: T, proposal_id: str, digits: str) -> Found[T]:
+    """Return a proposed payee or policy change whose id begins with `digits`.
+
+    Its author can try ids until one begins like a few digits that mean something else, such as a payment's key.
+    """
+    doubt = f"{digits} begins the id of a proposal, but may also mean something else"
+    return Found(entry, proposal_id, "" if len(digits) >= 16 else doubt)
 
 
 def id_digits(typed: str) -> str:
