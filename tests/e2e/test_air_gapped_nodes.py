@@ -11,6 +11,7 @@ from e2e.warm import WarmCluster
 from worlds.nodes import OPEN
 from worlds.releases import PROGRAMS, release
 from worlds.spends import STRANGER, payment
+from worlds.suppliers import ACME
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir
@@ -161,6 +162,25 @@ def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, numbe
     carrier.until(lambda: carrier.shown().resharings[-1].not_certified == ())
     carrier.pays_with("spare", old_signer)
     carrier.until(lambda: carrier.stage() == "done")
+
+
+@pytest.mark.parametrize("number", [release(13)])
+def test_an_earlier_signer_skips_a_proposed_payee_and_goes_on_signing(carrier, number):
+    def old_signer():
+        words = ("offline", "sign", carrier.there, "--out", carrier.back)
+        at = Terminal(*words, "--datadir", str(carrier.cluster.datadir("spare")), program=[PROGRAMS[number]])
+        return carrier.unlocks("spare", at)
+
+    cluster, file = carrier.cluster, carrier.cluster.root / "growing.yaml"
+    file.write_text(QUICK_CHANGE.replace("1s}", "1s, payees: known}") + "lists: {known: [own]}\n")
+    cluster.run("home", "policy", "set", str(file), passphrase=True)
+    carrier.until(lambda: "payees: known" in cluster.node("home").policies()[0].text)
+    assert cluster.run("home", "policy", "allow", ACME, "--name", "acme", passphrase=True).code in {0, 5}
+    carrier.export("--to", "spare", "--drill")
+    at = old_signer()
+    assert at.end() == 0 and "skipped an invalid message" in at.screen, at.screen
+    carrier.hand_in()
+    carrier.pays_with("spare", old_signer)
 
 
 def test_an_air_gapped_node_is_added_and_signs_for_the_same_wallet(carrier):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 from worlds.btcd import MINER
 from worlds.http_api import ApiClient, new_token
 from worlds.members import DAY_MS
 from worlds.moving import MovingWorld
+from worlds.suppliers import ACME, COOLDOWN_MS, Proposing
 
 from assent._client.service_config import HttpConfig
 from assent._device.airgap.answering import _finish_pairing
@@ -165,3 +167,17 @@ def test_resharing_does_not_make_a_wallet_fit_as_a_successor_again(solo, way):
     result = solo(*MOVE, "--wallet", "savings", fails=3 if way is Exit.STOLEN else 0)
     if way is Exit.STOLEN:
         assert result["error"]["text"].endswith("node phone; --start-over chooses another successor")
+
+
+def test_a_payee_that_is_pending_during_a_move_is_paid_by_name_from_the_new_wallet(started):
+    world = started("company")
+    world.create()
+    world.earn(BTC)
+    for act in ("fetch", "propose_payee", "reply"):
+        setattr(world, act, partial(getattr(Proposing, act), world))
+    world.reply(world.propose_payee("tara"), "theo")
+    world.approving = {"tara", "theo"}
+    assert world(*MOVE)["default"] == "savings-2"
+    world.approving = set()
+    world.wait(COOLDOWN_MS)
+    assert ACME in str(world("pay", "acme", "0.01btc", "--fee", "2sat/vB", "--yes"))
