@@ -1,7 +1,7 @@
 """Learn the names of the payees that a proposal has added, as labels of their addresses.
 
 A name counts once t of the wallet's nodes have signed that its payee is in force. It never replaces a label, and
-never joins one that another address has, since people pay by label.
+never joins one that another payee has, since people pay by label. A label on a receiving address names no payee.
 """
 
 from __future__ import annotations
@@ -30,12 +30,15 @@ _LOOK_S = 10.0
 def with_learned_names(
     read: Callable[[], T], typed: Sequence[str], labels: Labels, *sources: Callable[[], None]
 ) -> T:
-    """Return `read()`. While it fails for a name in `typed`, learn from the next source, and read again."""
+    """Return `read()`. While a name in `typed` is no payee's, learn from the next source, and read again."""
     for learn in sources:
         try:
-            return read()
+            found = read()
+            if not any(labels.is_own(address) for text in typed for address in labels.addresses_named(text)):
+                return found
         except UsageError as error:
-            if error.code != "unknown-payee" or not any(_is_unknown_name(text, labels) for text in typed):
+            is_about_name = error.code in ("unknown-payee", "ambiguous-payee", "invalid-address")
+            if not is_about_name or not any(_is_unknown_name(text, labels) for text in typed):
                 raise
         with suppress(PeerError, UsageError):  # no coordinator, or no passphrase; the name's error says more
             learn()
@@ -47,7 +50,7 @@ def _is_unknown_name(text: str, labels: Labels) -> bool:
         check_name(text)
     except ValueError:
         return False
-    return bool(text) and not labels.addresses_named(text)
+    return bool(text) and all(map(labels.is_own, labels.addresses_named(text)))
 
 
 def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> None:
@@ -69,7 +72,9 @@ def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) 
 
 def _store(names: Mapping[str, str], labels: Labels) -> None:
     known = labels.of("addr")
-    taken = {label.casefold() for label in known.values()}
+    wanted = {name.casefold() for name in names.values()}
+    equal = ((address, label.casefold()) for address, label in known.items() if label.casefold() in wanted)
+    taken = {label for address, label in equal if not labels.is_own(address)}
     for address, name in names.items():
         if not known.get(address) and name.casefold() not in taken:
             labels.put("addr", address, name)

@@ -14,7 +14,7 @@ from cluster.errors import PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
-from taproot import Network, address_to_script
+from taproot import RECEIVE, Network, WalletPath, address_to_script
 
 
 @pytest.fixture
@@ -22,6 +22,7 @@ def labels(tmp_path: Path) -> Iterator[Labels]:
     datadir = DataDir(tmp_path, "regtest")
     datadir.path.mkdir(0o700)
     with WalletDb.opened(datadir, SupplierWorld().wallet) as book:
+        book.watch([5, 5])
         yield Labels(book)
 
 
@@ -53,3 +54,19 @@ def test_the_nodes_are_asked_only_for_a_name_that_has_no_label(labels: Labels) -
     with pytest.raises(UsageError) as raised:
         pay("nobody", "1btc")
     assert raised.value.code == "unknown-payee"
+
+
+def test_a_label_on_an_own_address_does_not_take_a_payees_name(labels: Labels) -> None:
+    """A token or a phone can label a receiving address, and a supplier can also be a customer."""
+    own = SupplierWorld().wallet.public.address(WalletPath(RECEIVE, 1))
+    labels.put("addr", own, "acme")
+
+    def paid(added: dict[str, str]) -> bytes:
+        typed = ("acme", "1btc")
+        found = with_learned_names(
+            lambda: read_payees(typed, Network.REGTEST, labels), typed, labels, lambda: _store(added, labels)
+        )
+        return found.payees[0].script
+
+    assert paid({}) == address_to_script(own, Network.REGTEST)
+    assert paid({ACME: "acme"}) == address_to_script(ACME, Network.REGTEST)

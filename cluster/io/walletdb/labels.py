@@ -14,6 +14,7 @@ from msgspec import Struct
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
+from taproot import address_to_script
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
@@ -220,12 +221,19 @@ class Labels:
         return str(rows[0][0]) if rows else ""
 
     def addresses_named(self, name: str) -> list[str]:
-        """Return the addresses that have this label."""
+        """Return the addresses that have this label. The wallet's own count only if no payee has it."""
         name = name.encode(errors="replace").decode()  # arguments that are not UTF-8 have lone surrogates
-        return [
-            ref
-            for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'addr' AND label = ?", name)
-        ]
+        query = "SELECT ref FROM label WHERE kind = 'addr' AND label = ?"
+        named = [ref for (ref,) in self._database.rows(query, name)]
+        return [address for address in named if not self.is_own(address)] or named
+
+    def is_own(self, address: str) -> bool:
+        """Return True for a watched address of this wallet. Tokens and other devices can label those."""
+        try:
+            script = address_to_script(address, self._database.wallet.network)
+        except ValueError:  # an import takes any text as an address
+            return False
+        return bool(self._database.rows("SELECT 1 FROM script WHERE script = ?", script))
 
     def frozen(self) -> set[str]:
         """Return the outpoints (`TXID:INDEX`) that are marked as not spendable."""
