@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from pathlib import Path
 
 import click
@@ -19,7 +20,7 @@ from assent._client.state import SyncedWallet
 from assent._client.values import coin_of, duration_s, intended_payment
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
-from assent.cli.money.paying import unlockable
+from assent.cli.money.paying import read_with_names, unlockable
 from assent.cli.psbt_files import need_free
 from assent.events import Level
 from cluster.errors import UsageError
@@ -116,8 +117,8 @@ def intent_make(
     max_fee_sats = amount_sats(max_fee, "--max-fee") if max_fee else None
     need_free(out)
     with unlockable(call, wallet, "sign intents", needs_passphrase=True) as command:
-        payments = [_option_payment(command.wallet, *pair) for pair in zip(payees, amounts, strict=True)]
-        payments += _payments(command.wallet, named, batch) if named or batch else []
+        read = partial(_all_payments, command.wallet, list(zip(payees, amounts, strict=True)), named, batch)
+        payments = read_with_names(call, command, read, (*payees, *named))
         if outpoint is None or max_fee_sats is None:
             command.wallet.sync()
             command.wallet.online()
@@ -133,6 +134,13 @@ def intent_make(
     write_intent_file(out, signed.message)
     call.output.talk(_text(signed))
     call.output.give({**_facts(signed), "file": str(out)}, str(out))
+
+
+def _all_payments(
+    wallet: SyncedWallet, pairs: list[tuple[str, str]], named: tuple[str, ...], batch: Path | None
+) -> list[tuple[bytes, int]]:
+    payments = [_option_payment(wallet, *pair) for pair in pairs]
+    return payments + (_payments(wallet, named, batch) if named or batch else [])
 
 
 def _option_payment(wallet: SyncedWallet, payee: str, amount: str) -> tuple[bytes, int]:

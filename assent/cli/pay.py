@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -11,7 +11,6 @@ from pathlib import Path
 import click
 
 from assent._client.channels.payments.choosing import Via, prefers_invoice
-from assent._client.payee_names import learn_from_cluster, learn_from_own_node, with_learned_names
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
@@ -24,7 +23,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
-from assent.cli.money.paying import paying, unpaid_on_usage_error
+from assent.cli.money.paying import paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError, one_line
@@ -183,9 +182,10 @@ def pay(
     ):
         network = command.wallet.book.wallet.network
         with reading_bill(order, payees, has_file=batch is not None):
-            asked = _read_with_names(call, command, partial(read, network, command.wallet.labels), payees)
+            asked = read_with_names(call, command, partial(read, network, command.wallet.labels), payees)
             order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
         command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
+        command.checks_payees = batch is not None and len(order.outputs) > 1
         is_link = len(order.outputs) == len(order.links) == 1
         way = (
             prefers_invoice(command, order, is_named=bool(wallet))
@@ -218,25 +218,16 @@ def _as_for_an_address(order: Order) -> Iterator[None]:
         raise paid from None
 
 
-def _read_with_names(
-    call: Call, command: PaymentCommand, read: Callable[[], PayeeList], typed: Sequence[str]
-) -> PayeeList:
-    """Read the payees, and ask the nodes for any name that has no label here yet."""
-    wallet, datadir = command.wallet, call.locate("client")
-    charter, labels = wallet.known.wallet.charter, wallet.labels
-    return with_learned_names(
-        read,
-        typed,
-        labels,
-        lambda: learn_from_own_node(datadir, charter, labels),
-        lambda: learn_from_cluster(command.unlock(), charter, labels),
-    )
-
-
 def _waiting(order: Order, expires: str | None, *, queue: bool) -> Order:
-    if queue and (order.intent or not order.is_plain):
+    if queue and order.intent:
         raise UsageError(
-            "give --queue without --all, --coins, --leaf, --offline or an intent, which all fix the coins now",
+            "an intent names a coin now, so its payment cannot be queued; repeat the command without --queue "
+            "once the payment that holds the coins is sent or has ended",
+            code="invalid-payment",
+        )
+    if queue and not order.is_plain:
+        raise UsageError(
+            "give --queue without --all, --coins, --leaf or --offline, which all fix the coins now",
             code="invalid-payment",
         )
     life_ms = None if expires is None else 1000 * duration_s(expires, "--expires")

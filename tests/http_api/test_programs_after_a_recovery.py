@@ -93,3 +93,13 @@ def test_a_move_to_a_new_wallet_does_not_let_earlier_keys_in():
     assert is_held(wallets, b"new")
     wallets.resumed.add(b"old")
     assert [is_held(wallets, wallet_id) for wallet_id in wallets.proposed] == [False, True, False]
+
+
+def test_a_script_that_gives_the_commands_a_key_waits_too(pocket):
+    pay, receive = ("pay", FRIEND, "10_000sat", "--fee", "2sat/vB", "--wait", "0s"), ("receive",)
+    for words in (pay, receive):
+        held = pocket(*words, "--key", "order-3", fails=4)
+        assert (held["error"]["code"], held.get("outcome")) == ("programs-held", None)
+    pocket("service", "resume", "--next-index", "3", "--forget-keys")
+    assert pocket(*receive, "--key", "order-3")["index"] == 3
+    assert pocket(*pay, "--key", "order-3")["outcome"] == "paid"

@@ -57,12 +57,49 @@ def test_one_flag_signs_the_intent_and_a_repeat_pays_nothing_more(pocket):
 def test_the_advice_of_a_refusal_pays_a_bill_with_a_key(pocket):
     refused = pocket(*PAY, "--key", "bill", fails=4)
     make(pocket, "bill.intent", *advised(refused))
-    replaces = re.search(r"--replaces (\w+)", refused["error"]["text"])[1]
-    retry = (*PAY, "--intent", "bill.intent", "--key", "bill-2", "--replaces", replaces)
+    assert "--replaces" not in refused["error"]["text"]
+    retry = (*PAY, "--key", "bill", "--intent", "bill.intent")
     assert pocket(*retry)["outcome"] == "paid"
     pocket.node.confirm()
     pocket.skip(3)
     assert pocket(*retry)["outcome"] == "already_paid"  # although the intent is spent and has expired
+
+
+def test_a_key_that_was_refused_for_want_of_an_intent_pays_once_with_one(pocket):
+    pay = (*PAY, "--key", "bill")
+    first = pocket(*pay, fails=4)["payment"]["id"]
+    assert pocket(*pay, fails=4)["payment"]["id"] == first
+    paid = pocket(*pay, "--sign-intent")["payment"]
+    assert (paid["replaces"], pocket.info("bill").id) == (first, paid["id"])
+    pocket.node.confirm()
+    for database in Path("client").rglob("coins-*"):
+        database.unlink()
+    for words in (pay, (*pay, "--sign-intent")):
+        assert pocket(*words)["outcome"] == "already_paid"
+    assert pocket(*PAY, "--key", "new", "--replaces", first, "--sign-intent", fails=11)
+    assert pocket.count_requests() == 2
+
+
+@pytest.mark.parametrize("retry", [("--replaces", "bill"), ()], ids=["named", "equal"])
+def test_such_a_key_stays_stopped_once_another_has_paid_its_bill(pocket, retry):
+    pocket(*PAY, "--key", "bill", fails=4)
+    pocket(*PAY, "--key", "bill-2", *retry, "--sign-intent")
+    pocket(*PAY, "--key", "bill", "--sign-intent", fails=4)
+    assert (len(pocket.payments()), pocket.payees()) == (2, [1])
+
+
+def test_a_key_stays_stopped_after_any_other_refusal(pocket):
+    for name in pocket.world.node_names:
+        pocket.world.adopt(name, INTENTS + f"deny: [{{name: blocked, when: {{pays_any: [{ONE}]}}}}]\n")
+    refused = pocket(*PAY, "--key", "bill", fails=4)
+    assert "--replaces" in refused["error"]["text"]
+    pocket(*PAY, "--key", "bill", "--sign-intent", fails=4)
+    assert (len(pocket.payments()), pocket.count_requests()) == (1, 1)
+
+
+def test_a_queue_with_an_intent_is_refused_with_what_to_do(pocket):
+    error = pocket(*PAY, "--queue", "--sign-intent", fails=2)["error"]
+    assert "repeat the command without --queue" in error["text"]
 
 
 def test_intents_by_name_get_coins_of_their_own_which_other_payments_leave_alone(pocket):
@@ -213,3 +250,10 @@ def test_python_previews_pays_bumps_and_cancels_with_intents(pocket):
         wallet.bump_fee("bill", fee="6sat/vB", sign_intent=True)
         wallet.cancel("other", sign_intent=True)
     assert pocket.payees() == [1]
+
+
+@pytest.mark.parametrize("words", [("acme", "500_000sat"), ("--to", "acme", "--amount", "500_000sat")])
+def test_an_intent_knows_the_name_that_a_proposal_has_added(pocket, monkeypatch, words):
+    monkeypatch.setattr("assent.node.Node.payee_names", lambda *_: {ONE: "acme"})
+    make(pocket, "pay", *words)
+    assert pocket(*PAY, "--intent", "pay")["outcome"] == "paid"

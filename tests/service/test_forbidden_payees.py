@@ -55,16 +55,21 @@ def test_too_few_nodes_cannot_single_out_a_payee(served):
     assert (pocket.statuses(1, 2, 3, 4, 5), pocket.count_requests()) == (["failed"] * 5, 1)
 
 
-def test_a_forbidden_row_of_a_file_is_named_in_one_line_and_nobody_is_paid(tmp_path, monkeypatch, capsys):
-    pocket = QueuePocket(a_home(tmp_path, policy=UNLISTED), monkeypatch, capsys)
+@pytest.mark.parametrize("intents", ["", "intents: {from: [client]}\n"], ids=["plain", "intents"])
+def test_a_forbidden_row_of_a_file_is_named_and_nothing_changes(tmp_path, monkeypatch, capsys, intents):
+    policy = UNLISTED.replace("max_share: unlimited", "max_share: 10%") + intents
+    pocket = QueuePocket(a_home(tmp_path, policy=policy), monkeypatch, capsys)
     pocket.earn(1_000_000)
     file, before = tmp_path / "bills.csv", pocket("balance")
 
     def pay(*numbers, fails=0):
         file.write_text("address,amount\n" + "".join(f"{address(n)},{n}0000sat\n" for n in numbers))
-        return pocket("pay", "--batch", "bills.csv", "--fee", "2sat/vB", fails=fails)
+        words = ("--fee", "2sat/vB", "--key", "wages", *(["--sign-intent"] if intents else []))
+        return pocket("pay", "--batch", "bills.csv", *words, fails=fails)
 
-    error = pay(1, 2, 3, fails=4)["error"]
+    refused = pay(1, 2, 3, fails=4)
+    assert (refused["outcome"], pocket.payments(), pocket.count_requests()) == ("not_paid", [], 0)
+    error = refused["error"]
     assert (error["kind"], error["code"]) == ("Refused", "refused-by-nodes")
     assert error["text"].startswith("bills.csv, line 3: ")
     assert [address(number) in error["text"] for number in (1, 2, 3)] == [False, True, False]

@@ -267,8 +267,7 @@ def _hand_out_for_key(
     wallets, book = wallets_of_client(party), wallet.book
     entry = wallets.of_wallet(wallet.ledger.wallet_id)
     _check_may_hand_out(party, entry)
-    if for_program:
-        check_not_held(wallets, wallet.ledger.wallet_id)
+    check_not_held(wallets, wallet.ledger.wallet_id)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and _is_imported(entry):
         raise ChainError(

@@ -118,8 +118,8 @@ class PaymentIndex:
         return next(iter(self._ids("SELECT payment FROM payment_attempt WHERE txid = ?", txid)), None)
 
     def with_key(self, key: str) -> bytes | None:
-        """Return the id of the payment that was started with this idempotency key, or None."""
-        query = "SELECT id FROM payment_record WHERE key = ? AND key <> ''"
+        """Return the id of the payment that has this idempotency key, or None. A retry may have taken it over."""
+        query = "SELECT id FROM payment_record WHERE key = ? AND key <> '' ORDER BY number DESC LIMIT 1"
         return next(iter(self._ids(query, key)), None)
 
     def replacement(self, payment_id: bytes) -> bytes | None:

@@ -62,12 +62,13 @@ class Earlier:
 def earlier_payment(wallets: AllWallets, order: Order, rivals: Collection[bytes] = ()) -> Earlier | None:
     """Return the payment that an order means, or that forbids a new one. Return None if the bill may be paid.
 
-    A key means its payment for ever. Anything else means a payment that has paid or still can, except the `rivals`:
-    the ids of payments with which the new transaction conflicts.
+    A key means its payment for ever, and anything else a payment that has paid or still can. Neither means one of the
+    `rivals`: the ids of payments with which the new transaction conflicts.
     """
     if order.is_move:  # a program that takes a part's key in another wallet must not stop the move
         return None
-    if order.key is not None and (keyed := _by_key(wallets, order, order.key)) is not None:
+    keyed = None if order.key is None else _by_key(wallets, order, order.key)
+    if keyed is not None and keyed.payment.id not in rivals:
         return keyed
     candidates = chain(_by_invoice(wallets, order), _by_retry(wallets, order))
     if order.key is None and order.replaces is None:

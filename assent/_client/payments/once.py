@@ -39,7 +39,8 @@ def checked_repeat(
     repeat = find_repeat(ledger, order, has_coins_to_move, retried_id, for_draft=for_draft)
     if repeat.match is None:
         repeat = replace(repeat, elsewhere=elsewhere)
-        repeat = replace(repeat, is_named=bills.is_named_retry(wallets, order, repeat.replaced_id))
+        is_named = repeat.is_named or bills.is_named_retry(wallets, order, repeat.replaced_id)
+        repeat = replace(repeat, is_named=is_named)
         check_unpaid(wallets, order, repeat.replaced_id)
     return repeat
 
@@ -62,6 +63,8 @@ def _rivals(wallets: AllWallets, order: Order, replaced_id: bytes) -> set[bytes]
     ledger, rivals = wallets[wallets.here], set[bytes]()
     if order.swapped is not None:
         rivals.update(ledger.index.equal(order.fingerprint))
+    if replaced_id and order.key is not None and ledger.index.with_key(order.key) == replaced_id:
+        rivals.add(replaced_id)
     if replaced_id and order.invoices and replaced_id in (state := ledger.state_of(replaced_id)).payments:
         line = state.line(
             state.payments[replaced_id], same_bill=bills.is_named_retry(wallets, order, replaced_id)

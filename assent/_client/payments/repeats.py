@@ -12,6 +12,7 @@ from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment
+from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.errors import key_reused
 from assent._client.payments.order import Order
@@ -26,6 +27,7 @@ __all__ = [
     "find_named",
     "find_repeat",
     "is_repeated",
+    "passes_key_on",
     "retry_of",
     "was_broadcast",
 ]
@@ -82,7 +84,7 @@ def find_repeat(
     """
     load: _Load = ledger.state if for_draft else ledger.state_of
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
-        return _by_key(load(keyed), keyed, order)
+        return _by_key(ledger, load(keyed), keyed, order, may_retry=for_draft and bool(order.intent))
     # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
     is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
     for state, payment in _loaded(load, () if is_new else ledger.index.equal(order.fingerprint)):
@@ -109,11 +111,28 @@ def check_hides_no_id(wallets: AllWallets, key: str) -> None:
         )
 
 
-def _by_key(state: PaymentState, payment_id: bytes, order: Order) -> Repeat:
+def _by_key(
+    ledger: Ledger, state: PaymentState, payment_id: bytes, order: Order, *, may_retry: bool
+) -> Repeat:
     payment = state.payments[payment_id]
     if payment.fingerprint != order.fingerprint:
         raise key_reused(payment)
+    if may_retry and passes_key_on(ledger, state, payment):
+        return Repeat(state, replaces=payment, is_named=True)
     return Repeat(state, payment)
+
+
+def passes_key_on(ledger: Ledger, state: PaymentState, payment: Payment) -> bool:
+    """Return True if the owner's repeat with an intent retries a payment, under the same key.
+
+    The nodes must have refused it only for want of an intent, and no other payment may be for the same bill.
+    """
+    if payment.stop is None or payment.token or payment.batch_id or not payment.attempts:
+        return False
+    if any(attempt.raw or attempt.intent is not None for attempt in payment.attempts):
+        return False
+    is_replaced = ledger.index.replacement(payment.id) is not None or paid_for(state, payment) is not None
+    return not is_replaced and set(refusal_codes(payment.attempts[-1])) == {"policy-intent"}
 
 
 def is_repeated(state: PaymentState, payment: Payment, order: Order) -> bool:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from assent._client.session import ClientSession
+from assent._client.signing.forecasts import dry_run
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused
+from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import outputs_in
+from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import OWNER_NO, PERSON_NO, WAIT_CANCELLED
 from policy.profile.wording import place
 from taproot import SpendOutput
 
-__all__ = ["forbidden_error", "forbidden_outputs", "forbidden_scripts"]
+__all__ = ["check_not_forbidden", "forbidden_error", "forbidden_outputs", "forbidden_scripts"]
 
 _FACT = "forbidden_scripts"
 
@@ -41,10 +45,25 @@ def forbidden_outputs(view: SigningView) -> list[SpendOutput]:
 
     Return none if somebody has rejected the request, since that was about all of its payees.
     """
-    subject = view.subject
     codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
     if False in view.votes.replies().values() or any(_REJECTIONS.intersection(c) for c in codes.values()):
         return []
+    return _named_by_enough(view.subject, codes)
+
+
+def check_not_forbidden(client: ClientSession, subject: Subject) -> None:
+    """Raise `forbidden_error` if a dry run shows forbidden payees. Without answers, the request itself will tell."""
+    replies = dry_run(client, subject)[0].said
+    codes = {key: reply.codes for key, reply in replies.items() if reply.decision == Decision.REFUSE}
+    if outputs := _named_by_enough(subject, codes):
+        roster = client.party.need_roster()
+        refusing = ", ".join(sorted(roster.name_of(key) for key, each in codes.items() if outputs_in(each)))
+        is_unlisted = any("policy-destination" in each for each in codes.values())
+        advice = "; to allow a payee, run `assent policy allow ADDRESS --name WHO` on a node"
+        raise forbidden_error(refusing, outputs, advice if is_unlisted else "")
+
+
+def _named_by_enough(subject: Subject, codes: Mapping[bytes, Sequence[str]]) -> list[SpendOutput]:
     named = {key: outputs_in(each) for key, each in codes.items()}
 
     def is_forbidden(output: SpendOutput) -> bool:

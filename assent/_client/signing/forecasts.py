@@ -11,9 +11,10 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.messages.kinds import Decision, DryRunReply
+from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject
 
-__all__ = ["Forecast", "forecast"]
+__all__ = ["Forecast", "dry_run", "forecast"]
 
 _ANSWER_S = 3.0
 """How long to wait for the nodes that the coordinator reports as online."""
@@ -34,6 +35,14 @@ class Forecast(Struct, frozen=True):
 
 def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, ...], str]:
     """Return each node's answer to a dry run of `subject`, and the error message if they could not be asked."""
+    trial, trouble = dry_run(client, subject)
+    roster = client.party.need_roster()
+    forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
+    return forecasts, trouble
+
+
+def dry_run(client: ClientSession, subject: Subject) -> tuple[DryRunVerdicts, str]:
+    """Act as `forecast`, but return the replies as the nodes sent them."""
     trial, trouble = DryRunVerdicts(subject), ""
     try:
         with client.line() as connection:
@@ -42,9 +51,7 @@ def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, .
             connection.wait(lambda: _all_answered(connection, trial), _ANSWER_S)
     except (AuthenticationError, PeerError) as error:
         trouble = str(error)
-    roster = client.party.need_roster()
-    forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
-    return forecasts, trouble
+    return trial, trouble
 
 
 def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
@@ -57,4 +64,4 @@ def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
 def _forecast(node: str, answer: DryRunReply | None) -> Forecast:
     if answer is None:
         return Forecast(node, None, (), None)
-    return Forecast(node, Decision(answer.decision).name.lower(), tuple(answer.codes), answer.again)
+    return Forecast(node, Decision(answer.decision).name.lower(), reason_codes(answer.codes), answer.again)

@@ -13,6 +13,7 @@ from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Intending
+from assent._client.payments.repeats import passes_key_on
 from cluster.errors import ClusterError
 from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import Network, script_to_address
@@ -65,7 +66,9 @@ def _advise(command: PaymentCommand, error: ClusterError, role: Role) -> None:
         "if the policy names this device under `intents`, repeat this command with --sign-intent; "
         f"otherwise run `{make}` on a device that it names, and add --intent FILE here"
     )
-    if role is Role.PAY and payment.stop is not None and payment.record.key:
+    ledger = command.wallet.ledger
+    keeps_key = passes_key_on(ledger, ledger.state_of(payment.id), payment)
+    if role is Role.PAY and payment.stop is not None and payment.record.key and not keeps_key:
         advice += f"; either way, add --replaces {payment.short_id} and give a new --key"
     error.args = (f"{error}; {advice}",)
 

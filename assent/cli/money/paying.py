@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from typing import TypeVar
 
 from assent._client.client_device import reject_viewer
+from assent._client.held_programs import check_not_held
+from assent._client.payee_names import learn_from_cluster, learn_from_own_node, with_learned_names
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.results import Outcome
 from assent._client.records import wallets_of_client
@@ -21,7 +24,9 @@ from cluster.errors import Refused, UsageError
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 
-__all__ = ["is_started_by_hand", "paying", "unlockable", "unpaid_on_usage_error"]
+__all__ = ["is_started_by_hand", "paying", "read_with_names", "unlockable", "unpaid_on_usage_error"]
+
+T = TypeVar("T")
 
 
 @contextmanager
@@ -45,20 +50,20 @@ def paying(
         key: the command's `--key`.
         payment: the payment to change, by which `wallet_with_payment` finds a wallet that is not named.
     """
-    with (
-        unlockable(
-            call,
-            wallet,
-            "make or change payments",
-            wait_s=wait_s,
-            confirms=confirms,
-            needs_passphrase=needs_passphrase,
-            payment=payment,
-        ) as command,
-        command.reporting_outcome(needs_payment=replacing, key=key),
-        _advising(call, command),
-    ):
-        yield command
+    with unlockable(
+        call,
+        wallet,
+        "make or change payments",
+        wait_s=wait_s,
+        confirms=confirms,
+        needs_passphrase=needs_passphrase,
+        payment=payment,
+    ) as command:
+        if key is not None:  # the error has no outcome, since the earlier client may have paid
+            ledger = command.wallet.ledger
+            check_not_held(ledger.client_wallets(), ledger.wallet_id)
+        with command.reporting_outcome(needs_payment=replacing, key=key), _advising(call, command):
+            yield command
 
 
 @contextmanager
@@ -99,6 +104,19 @@ def unpaid_on_usage_error(*, may_be_paid: bool = False) -> Iterator[None]:
     except UsageError as error:
         error.facts = {"payment": None, "outcome": None if may_be_paid else Outcome.NOT_PAID}
         raise
+
+
+def read_with_names(call: Call, command: PaymentCommand, read: Callable[[], T], typed: Sequence[str]) -> T:
+    """Read the payees, and ask the nodes for any name that has no label here yet."""
+    wallet, datadir = command.wallet, call.locate("client")
+    charter, labels = wallet.known.wallet.charter, wallet.labels
+    return with_learned_names(
+        read,
+        typed,
+        labels,
+        lambda: learn_from_own_node(datadir, charter, labels),
+        lambda: learn_from_cluster(command.unlock(), charter, labels),
+    )
 
 
 class _Owner:
