@@ -19,8 +19,9 @@ from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
 from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.wallets.charter import Charter
+from policy.profile.wording import shown
 
-__all__ = ["learn_from_cluster", "learn_from_own_node", "with_learned_names"]
+__all__ = ["check_names", "learn_from_cluster", "learn_from_own_node", "with_learned_names"]
 
 T = TypeVar("T")
 
@@ -55,10 +56,32 @@ def _is_unknown_name(text: str, labels: Labels) -> bool:
 
 def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> None:
     """Label the payees that the node on this device knows, if one runs. That needs no passphrase."""
+    with suppress(ClusterError):
+        _store(_names_at_own_node(datadir, charter), labels)
+
+
+def check_names(datadir: DataDir, charter: Charter, labels: Labels, typed: Sequence[str]) -> None:
+    """Raise UsageError if a label in `typed` pays another address than the payee of that name, as this device's node
+    knows it. A supplier may have changed its address because the old one was lost or stolen.
+    """
+    labelled = [(text, it) for text in typed for it in labels.addresses_named(text) if not labels.is_own(it)]
+    names = _names_at_own_node(datadir, charter) if labelled else {}
+    for text, old in labelled:
+        added = [address for address, name in names.items() if name.casefold() == text.casefold()]
+        if added and old not in added:
+            raise UsageError(
+                f"the nodes' payee {text} has the address {added[0]}, but this device gives that name to "
+                f'{shown(old, 100)}; if the payee has moved, run `assent label {shown(old, 100)} ""` and pay again',
+                code="ambiguous-payee",
+            )
+
+
+def _names_at_own_node(datadir: DataDir, charter: Charter) -> Mapping[str, str]:
     device = DataDir(datadir.root.parent, datadir.network)
     with suppress(ClusterError):
         node = Node(device if device.beside("client").path == datadir.path else datadir)
-        _store(node.payee_names(charter.name), labels)
+        return node.payee_names(charter.name)
+    return {}
 
 
 def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> None:

@@ -10,7 +10,12 @@ from typing import TypeVar
 
 from assent._client.client_device import reject_viewer
 from assent._client.held_programs import check_not_held
-from assent._client.payee_names import learn_from_cluster, learn_from_own_node, with_learned_names
+from assent._client.payee_names import (
+    check_names,
+    learn_from_cluster,
+    learn_from_own_node,
+    with_learned_names,
+)
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.results import Outcome
 from assent._client.records import wallets_of_client
@@ -110,6 +115,7 @@ def read_with_names(call: Call, command: PaymentCommand, read: Callable[[], T], 
     """Read the payees, and ask the nodes for any name that has no label here yet."""
     wallet, datadir = command.wallet, call.locate("client")
     charter, labels = wallet.known.wallet.charter, wallet.labels
+    check_names(datadir, charter, labels, typed)
     return with_learned_names(
         read,
         typed,

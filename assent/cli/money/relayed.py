@@ -12,7 +12,7 @@ from msgspec.structs import asdict
 
 from assent._client.client_device import client_device
 from assent._client.fees import Fee
-from assent._client.payee_names import learn_from_own_node, with_learned_names
+from assent._client.payee_names import check_names, learn_from_own_node, with_learned_names
 from assent._client.payees import PayeeList
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
@@ -77,6 +77,7 @@ def pay_relayed(
         service = command.service
         with WalletDb.opened(service.node.datadir, service.wallet) as book:
             labels = Labels(book)
+            check_names(service.node.datadir, service.wallet.charter, labels, typed)
             learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
             asked = with_learned_names(
                 partial(read, service.wallet.public.network, labels), typed, labels, learn

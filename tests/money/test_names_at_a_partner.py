@@ -1,0 +1,42 @@
+"""A computer that has only a node pays an added payee by name, and never at an address that the name has left."""
+
+from functools import partial
+
+from money.test_from_a_partner import Partner
+from worlds.nodes import OPEN
+from worlds.paper_money import Pocket, a_home
+from worlds.suppliers import ACME, OTHER, Proposing
+
+from cluster.admin.sessions import Sessions
+
+GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
+
+
+def add_acme(world, to: str) -> None:
+    """Replace any earlier payee with one at this address."""
+    for name in world.node_names:
+        world.propose_policy(name, GROWING)
+    world.run(ms=500)
+    payee_id = Proposing.propose_payee(world, "node0", to, "acme")
+    Proposing.reply(world, payee_id, "node1", "node2")
+    world.run(ms=2_000)
+
+
+def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_label_is_cleared(
+    tmp_path, monkeypatch, capsys
+):
+    home = a_home(tmp_path, policy=GROWING)
+    pocket = Pocket(home, monkeypatch, capsys)
+    pocket.earn(100_000, 100_000)
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
+    with home.running():
+        partner = Partner(pocket, monkeypatch)
+        pay = partial(partner, "pay", "acme", "5_000sat", "--fee", "2sat/vB")
+        add_acme(home.world, ACME)
+        assert ACME in str(pay()["payment"])
+        add_acme(home.world, OTHER)
+        error = pay("--key", "next", fails=2)["error"]
+        assert error["code"] == "ambiguous-payee"
+        assert OTHER in partner.said + str(error)
+        partner("label", ACME, "")
+        assert OTHER in str(pay("--key", "next")["payment"])
