@@ -21,7 +21,7 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from assent.node import Coordinator, Node
-from cluster.admin import channel_requests, member_requests, requests
+from cluster.admin import channel_requests, member_requests, payee_requests, requests
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_message
@@ -43,7 +43,9 @@ OLDER = [
 ]
 STRUCTS = [
     value
-    for value in (vars(requests) | vars(member_requests) | vars(channel_requests)).values()
+    for value in (
+        vars(requests) | vars(member_requests) | vars(channel_requests) | vars(payee_requests)
+    ).values()
     if isinstance(value, type) and issubclass(value, requests.Request) and value is not requests.Request
 ]
 PLAIN, WITH_PAYEES = Texts("text"), Texts("text", "base", ((b"digest", b"list"),))
@@ -122,6 +124,8 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
             coordinator.wallets,
         ),
         *(node.members, node.export_members, lent.transport),
+        *(node.payees, node.payee_names),
+        lambda: node.propose_payee(["address"], "acme", sign),
         lambda: node.propose_members(Edits(), sign),
         lambda: node.propose_members(NodeEdits(), sign),
         lambda: node.approve_members(ID, sign),
