@@ -32,9 +32,10 @@ def addresses(phone):
 def test_a_payee_is_shown_in_full_and_approved(handler, looked):
     at = handler(listing())
     world, node = at.world, at.world.node("home")
+    payees = node.policies.payee_gate.opened()
 
     def propose():
-        act = lambda turn: node.policies.payees.propose([ACME], "Acme & Sons", NO_WALLET, turn)  # noqa: E731
+        act = lambda turn: payees.propose([ACME], "Acme & Sons", NO_WALLET, turn)  # noqa: E731
         world.perform("home", node.visited(act, world.now, world.entropy()))
         world.run(ms=6_000)
 
@@ -48,7 +49,7 @@ def test_a_payee_is_shown_in_full_and_approved(handler, looked):
     at.phone.press("Approve")
     at.phone.reads("Done")
     at.phone.idle()
-    [dossier] = node.policies.payees.dossiers.values()
+    [dossier] = payees.dossiers.values()
     assert dossier.replies[world.seats["phone"].identity.public]
 
 

@@ -64,6 +64,7 @@ def test_one_of_two_treasurers_approves_and_only_the_other_is_named(company, ope
 
 
 def test_an_owner_refuses_a_payee_for_one_node_and_a_treasurer_for_all(company, opens):
+    opens("anna", "Payees")  # this unlocks her dashboard
     desk = company.desk("anna")
     desk("propose-payee", wallet="savings", to=address("Fraud"), name="Fraud", secret=desk.secret())
     ben = opens("ben", "anna proposes a payee")

@@ -1,0 +1,49 @@
+"""The page's words for who must still act on a payment."""
+
+import json
+import shutil
+import subprocess
+
+import pytest
+from handset.standin import PAGE
+from msgspec import to_builtins
+
+from cluster.protocol.requests.still_needed import Act, StillNeeded
+
+pytestmark = pytest.mark.skipif(
+    not shutil.which("node"), reason="NO TEST OF THE WORDS: node is not installed"
+)
+
+TREASURER = Act("approve", 1, ("ben", "cara"), "treasurer", 1, 2)
+
+
+def said(expression):
+    module = json.dumps((PAGE / "views" / "still.mjs").as_uri())
+    script = f"import({module}).then((page) => console.log(JSON.stringify({expression} ?? null)))"
+    return json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
+
+
+def answers(*acts):
+    return json.dumps({"still": to_builtins(StillNeeded(acts, None, ""))})
+
+
+def test_people_come_before_devices_and_only_devices_call_for_a_trip():
+    cold = Act("connect", 1, ("vault",))
+    assert said(f"page.stillLines({answers(cold, TREASURER)})") == [
+        "1 of 2 treasurers; ben or cara must approve.",
+        "“vault” must take part but is not connected, so switch it on.",
+    ]
+    assert said(f"[{answers(TREASURER)}, {answers(cold, TREASURER)}].map(page.needsDevices)") == [False, True]
+
+
+def test_an_unknown_demand_leaves_the_count_of_nodes_in_place():
+    assert said(f"page.stillLines({answers(TREASURER, Act('unknown', 1, ('office',)))})") is None
+
+
+def test_the_first_devices_sentence_serves_only_while_the_payment_waits():
+    text = "1 of 2 treasurers; ben must approve"
+    payments = json.dumps(
+        [{"status": status, "explanation": text} for status in ("awaiting_approval", "failed")]
+    )
+    lines = f"{payments}.map((one) => page.stillLines({{ told: page.toldBy(one) }}) ?? null)"
+    assert said(lines) == [[f"{text}."], None]
