@@ -184,7 +184,8 @@ It still counts:
 - whatever was signed before the key was written.
 
 With a base, every file that has such a window must have asked.
-Writing the key is a loosening. In a test case, `asked: true` marks an entry of `spent` as approved.
+Writing the key is a loosening.
+In a test case, `asked: true` marks an entry of `spent` as approved.
 
 """
 

@@ -6,6 +6,7 @@ from policy.judging.deciding import Decided
 from policy.judging.facts import Facts
 from policy.profile.profile import Profile, Tier
 from policy.profile.windows import Velocity
+from policy.verdict import Outcome
 
 
 def budgets_of(tier: Tier) -> list[Velocity]:
@@ -32,4 +33,6 @@ def was_asked(tier: Tier, decided: Decided, facts: Facts) -> bool:
     ask, owner = tier.then.ask, facts.owner_said
     if ask is None or not spares_allowance(tier) or decided.grant:
         return False
+    if any(reason.outcome is not Outcome.APPROVE for reason in decided.reasons):
+        return False  # a fact that raised has refused the spend, and must not be read again
     return not ask.owner or (owner is not None and not owner.unlocked)

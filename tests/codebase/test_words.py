@@ -19,7 +19,8 @@ AVOIDED = re.compile(
 EXEMPT = re.compile(r"`[^`\n]*`|\]\([^)]*\)|^ *door:.*|^## Older words\n(?:(?!## ).*\n)*", re.MULTILINE)
 # In their ordinary sense.
 ORDINARY = re.compile(
-    r"(capital|lower-case|upper-case|four) letters|letters(,| and) digits|with a letter|floor\(",
+    r"(capital|lower-case|upper-case|four) letters|letters(,| and) digits|with a letter|floor\("
+    r"|(# on|--name) desk",  # the client that the enterprise policies name
     re.IGNORECASE,
 )
 

@@ -12,6 +12,7 @@ from cluster.features.channels.signer.policy import (
     first_channel_policy,
     first_channel_texts,
 )
+from cluster.features.pairing.protocol.set_ups import PREVIOUS_POLICIES
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
@@ -144,7 +145,8 @@ def test_no_ready_policy_has_a_total_and_the_digest_is_that_of_release_11():
 
 
 def test_a_profile_without_the_section_has_the_digest_of_release_9():
-    assert shipped("solo").digest.hex() == "936b6b2f7d79580c25d9b5095b084417136d9e170dfd3a50846e8e112d38d6c4"
+    solo = profile_of_texts(PREVIOUS_POLICIES["solo"], "")
+    assert solo.digest.hex() == "936b6b2f7d79580c25d9b5095b084417136d9e170dfd3a50846e8e112d38d6c4"
 
 
 @pytest.mark.parametrize(

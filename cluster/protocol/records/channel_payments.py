@@ -13,11 +13,11 @@ _Sats = Annotated[int, Meta(ge=0, le=2**62)]
 _Name = Annotated[str, Meta(max_length=500)]
 
 
-class PaymentRecord(Body, frozen=True):
+class BookingRecord(Body, frozen=True):
     """The base class of these records."""
 
 
-class PaymentBooked(PaymentRecord, frozen=True):
+class PaymentBooked(BookingRecord, frozen=True):
     """A member approved a payment, and charged `sats` and the fee cap to its budgets. A later one replaces it.
 
     `payment` is the encoded payment that its verdict signs, and `beside` the members that the verdict demands.
@@ -40,13 +40,13 @@ class PaymentBooked(PaymentRecord, frozen=True):
     intent: bytes
 
 
-class PaymentsEnded(PaymentRecord, frozen=True):
+class PaymentsEnded(BookingRecord, frozen=True):
     """Booked payments ended. Each has its request id, its hash, and what left the wallet, or None if it failed."""
 
     ends: tuple[tuple[Bytes32, Bytes32, _Sats | None], ...]
 
 
-class PaymentsRolledUp(PaymentRecord, frozen=True):
+class PaymentsRolledUp(BookingRecord, frozen=True):
     """The payments that succeeded between the last two snapshots, as rows of `policy.budget.tally.Paid`."""
 
     rows: tuple[tuple[Millis, bytes, _Name, bytes, bool, _Sats, _Sats, Count], ...]

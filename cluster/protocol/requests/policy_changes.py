@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
 
 MAX_LISTED_CHARS = 64_000
-"""The room for one change's destinations in a node's prompts and replies, which a hostile peer must not overfill."""
+"""The space for one change's destinations in a node's prompts and replies, which a hostile peer must not overfill."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import MAX_CODES, NO_ID, Decision
-from cluster.protocol.records.channel_payments import PaymentRecord
+from cluster.protocol.records.channel_payments import BookingRecord
 from cluster.protocol.records.clocks import SpendsMoved
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import Body
@@ -128,7 +128,7 @@ class PolicyJudge(Timekeeper):
         self.suspensions.apply(entry)
         self.swaps.apply(entry, wallet_id)
         self._apply_to_clock(entry)
-        if self.paid is not None or isinstance(entry, PaymentRecord):
+        if self.paid is not None or isinstance(entry, BookingRecord):
             self.with_payments().apply(entry, wallet_id)
         match entry:
             case PolicyRecord():

@@ -30,7 +30,7 @@ from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.messages.offline import BundleReply
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.changes import ChangeListsProposed
-from cluster.protocol.records.channel_payments import PaymentRecord
+from cluster.protocol.records.channel_payments import BookingRecord
 from cluster.protocol.records.clocks import ClockRecord
 from cluster.protocol.records.heads import PeerHeads
 from cluster.protocol.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord
@@ -284,7 +284,7 @@ class Handlers:
                 return self.chain.needs(entry)
             case SwapRecord() | SwapLocked():
                 return self.judge.swaps.needs(entry, wallet_id)
-            case PaymentRecord():
+            case BookingRecord():
                 return self.judge.with_payments().needs(entry, wallet_id, self.signing.tickets.keeps)
             case PeerHeads():
                 return self.beats.needs(entry)

@@ -119,7 +119,7 @@ def code_of(call, *args):
 def test_only_a_backup_with_links_has_version_2(story):
     first, third = (json.loads(story.files[epoch].read_bytes()) for epoch in (1, 3))
     assert (first["version"], third["version"], third["epoch"]) == (1, 2, 3)
-    assert third.keys() - first.keys() == {"epoch", "links"}
+    assert third.keys() - first.keys() == {"epoch", "links", "channels"}  # the last has the suspensions
 
 
 def test_a_printout_gains_only_optional_codes(story):

@@ -205,6 +205,7 @@ def test_an_accepted_payment_is_a_loss_only_if_the_peer_takes_it_back(is_claimed
 def test_the_service_tells_a_loss_although_no_channel_is_left():
     loss = ChannelHealth("ln", 2, 3, 0, findings=(ChannelFinding("channel-loss", "warning", "", ""),))
     status = SimpleNamespace(name="node0", channels=[SimpleNamespace(wallet="ln", health=loss)])
+    status.heads = SimpleNamespace(alarms=())
     follower = members.MemberFollower(print, None, None, SimpleNamespace(notify=[]))
     told = [notice.about.code for _ in range(2) for notice in follower._lasting_findings(status)]
     assert told == ["channel-loss"]
