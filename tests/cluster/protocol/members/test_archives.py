@@ -48,6 +48,7 @@ from cluster.protocol.records.members import LinkRecord, Suspended
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.backup import BackupError, qr_parts, read_backup, write_backup
+from cluster.protocol.wallets.backup_channels import settings_in
 
 pytestmark = pytest.mark.slow
 
@@ -170,7 +171,8 @@ def test_a_node_rewrites_its_backup_after_a_link_and_its_last_acknowledgement(st
         world, history_of(backup).current, Edits(removed=(world.key("till"),)), "node0", "node1"
     )
     for links, is_rewritten in (((), 1), ((first,), 1), ((first, open_link), 1), ((first, last, later), 0)):
-        file.write_bytes(write_backup(backup.with_links(links, len(links) + 1)))
+        settings = settings_in(world.backup())
+        file.write_bytes(write_backup(backup.with_links(links, len(links) + 1), settings=settings))
         told = []
         refresh_backups(
             party,
@@ -320,7 +322,7 @@ def test_a_phone_is_restored_with_the_links_of_its_parcel_or_file(story):
     world = story.world
     host = SimpleNamespace(now=lambda: world.now, random=world.random.randbytes)
     papers = papers_of(story.files[3].read_text())
-    assert papers.backups == (story.files[1].read_text(),)
+    assert [read_backup(text.encode())[0] for text in papers.backups] == [backup_in(story, 1)]
     device, records = again(seed_of("node2"), papers, b"passkey", bytes(32), "", host)
     assert sum(record.kind == "roster-link" for record in records) == 2
     for kept in (papers, Papers(papers.roster)):
