@@ -30,7 +30,7 @@ from assent._client.signing.events import (
     RequestIdentified,
     needs_owner,
 )
-from assent._client.signing.verdicts import decided, wait_left
+from assent._client.signing.verdict_words import decided, wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice

@@ -8,9 +8,7 @@ from typing import Protocol
 from msgspec import Struct, to_builtins
 
 from assent._client.signing.events import (
-    ABSENCES,
     APPROVER_CODES,
-    IN_THE_APP,
     ActsAwaited,
     ApprovalAwaited,
     ApprovalGiven,
@@ -28,52 +26,39 @@ from assent._client.signing.events import (
     RemedyKnown,
     RequestIdentified,
     SignersAwaited,
-    delay_text,
     lacking_view,
     needs_owner,
     still_text,
     with_codes,
 )
 from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES
+from assent._client.signing.verdict_words import clock_problem, owners_advice, status_of, waits_for
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.device_connection import now
-from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
-    delay_end_in,
-    people_in,
     reason_codes,
-    tallies_in,
     wait_in,
 )
-from cluster.protocol.requests.still_needed import StillNeeded, sentence
+from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
-from policy.profile.wording import remaining
 
 __all__ = [
     "NodeVerdict",
     "Verdicts",
     "awaited_text",
-    "decided",
     "has_judged",
     "last_answers",
     "report_news",
     "short_request_id",
 ]
-
-_DECISIONS = {
-    Decision.APPROVE: "approves",
-    Decision.ASK: "asks its owner",
-    Decision.WAIT: "waits",
-    Decision.REFUSE: "refuses",
-}
 
 _HOLDING = (Decision.ASK, Decision.WAIT)
 
@@ -122,7 +107,7 @@ class Verdicts:
         """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
         changed.
         """
-        return [f"{name}: {_status(node)}" for name, node in self._update(view)]
+        return [f"{name}: {status_of(node)}" for name, node in self._update(view)]
 
     def events(self, view: SigningView, *, defer_waits: bool = False) -> list[Event]:
         """Record the nodes' latest answers from `view`, and return a progress event for each change.
@@ -230,7 +215,7 @@ class Verdicts:
         if still is not None:
             missing, by_approvers = sum(act.count for act in still.acts if act.kind == "owner"), []
         some = f"{missing} of " if 0 < missing < len(by_owner) else ""
-        advice = [self._owners_advice(by_owner, command, some)] if by_owner else []
+        advice = [owners_advice(by_owner, self._phones, command, some)] if by_owner else []
         if by_approvers:
             advice.append(
                 f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
@@ -241,16 +226,6 @@ class Verdicts:
         if still is not None:
             return still.names("owner")
         return [name for name, codes in self._deciding([Decision.ASK]) if needs_owner(codes)]
-
-    def _owners_advice(self, names: list[str], command: str, some: str) -> str:
-        """Say how the owners of `names` approve. `some` is like "1 of " if not all of them must."""
-        phones = ", ".join(name for name in names if name in self._phones)
-        computers = ", ".join(name for name in names if name not in self._phones)
-        if not (phones and computers):
-            return f"{IN_THE_APP if phones else command} on {some}{phones or computers}"
-        if some:
-            return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
-        return f"{command} on {computers}, and {IN_THE_APP} on {phones}"
 
     def remedies(self, *, is_early: bool = False) -> list[str]:
         """Return advice for each problem that the nodes reported and that approving would not fix, such as a
@@ -281,7 +256,7 @@ class Verdicts:
         return [
             f"{self._roster.name_of(key)}: {problem}"
             for key, node in self._nodes.items()
-            if (problem := _clock_problem(node)) and node.verdict is None
+            if (problem := clock_problem(node)) and node.verdict is None
         ]
 
     def willing(self) -> int:
@@ -299,7 +274,7 @@ class Verdicts:
                 node.reach,
                 None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
                 () if node.verdict is None else tuple(node.verdict.codes),
-                waits_for=_waits_for(self._still, self._roster.name_of(key), node),
+                waits_for=waits_for(self._still, self._roster.name_of(key), node),
             )
             for key, node in self._nodes.items()
         )
@@ -325,7 +300,7 @@ class Verdicts:
         for key, node in view.nodes.items():
             if node.verdict is not None and node.verdict.decision in deferred and node.reach != "misbehaved":
                 continue
-            status = _status(node)
+            status = status_of(node)
             if status and self._statuses.get(key) != status:
                 self._statuses[key] = status
                 changed.append((self._roster.name_of(key), node))
@@ -346,7 +321,7 @@ class Verdicts:
         if not awaits_chain(codes):
             self._held_up.add(name)
         if self._still is not None and name not in self._still.names("owner") and has_judged(codes):
-            return NodeHolds(name, _status(node))
+            return NodeHolds(name, status_of(node))
         if decision is Decision.ASK:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
         if NEEDS_OWNER in node.verdict.codes:  # the owner can approve while the delay runs
@@ -364,16 +339,6 @@ class Verdicts:
         new = [event for event in events if event not in self._reported]
         self._reported.update(new)
         return new
-
-
-def _waits_for(still: StillNeeded | None, name: str, node: NodeView) -> tuple[str, ...]:
-    if still is None:
-        return ()
-    codes = () if node.verdict is None else node.verdict.codes
-    asks_people = bool(tallies_in(codes) or people_in(codes))
-    acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
-    ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
-    return (*map(sentence, acts), *([delay_text(ends_ms)] if ends_ms else []))
 
 
 def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
@@ -406,16 +371,6 @@ def short_request_id(view: SigningView) -> str:
     return view.subject.request_id.hex()[:16]
 
 
-def decided(decision: Decision, codes: Collection[str]) -> str:
-    """Describe a node's decision in words, such as `approves` or `asks its owner`."""
-    if decision is Decision.WAIT and awaits_chain(codes):
-        return f"waits for {lacking_view(codes)}"
-    if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
-        return _DECISIONS[Decision(decision)]
-    is_theirs = not needs_owner(codes)
-    return "asks the approvers" if is_theirs else "asks its owner and the approvers"
-
-
 def _may_sign_at_once(view: SigningView) -> bool:
     """Return True if the nodes that approve or have yet to answer are enough for a signature."""
     ruled_out = sum(
@@ -428,24 +383,3 @@ def _may_sign_at_once(view: SigningView) -> bool:
         for node in view.nodes.values()
     )
     return len(view.subject.wallet.charter.members) - ruled_out >= view.subject.route.approvals
-
-
-def _status(node: NodeView) -> str:
-    if node.reach == "misbehaved":
-        return "MISBEHAVED (an invalid partial signature), according to the coordinator"
-    if node.verdict is not None:
-        return with_codes(decided(node.verdict.decision, node.verdict.codes), node.verdict.codes)
-    return _clock_problem(node) or ABSENCES.get(node.reach, "")
-
-
-def _clock_problem(node: NodeView) -> str:
-    off_ms = node.clock_off_ms(now().wall_ms)
-    return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
-
-
-def wait_left(codes: Collection[str]) -> str:
-    """Describe how long a verdict with these codes still waits for particular signers, or return ""."""
-    wait = wait_in(codes)
-    if wait is None or not wait.left_ms:
-        return ""
-    return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"

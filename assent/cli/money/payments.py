@@ -12,7 +12,8 @@ from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of, msats
 from assent._client.signing.events import with_codes
-from assent._client.signing.verdicts import NodeVerdict, decided, wait_left
+from assent._client.signing.verdict_words import decided, wait_left
+from assent._client.signing.verdicts import NodeVerdict
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments
 from assent.cli.client import client_datadir

@@ -6,7 +6,7 @@ from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
 from assent._client.signing.events import with_codes
-from assent._client.signing.verdicts import decided
+from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision

@@ -4,7 +4,8 @@ import pytest
 from worlds.oracles import DEEP, TENTH, OracleWorld
 
 from assent._client.signing.events import ApprovalAwaited, NodeDelays, RemedyKnown, approval_advice
-from assent._client.signing.verdicts import Verdicts, decided, has_judged
+from assent._client.signing.verdict_words import decided
+from assent._client.signing.verdicts import Verdicts, has_judged
 from assent.cli.request_rows import status_rows
 from cluster.admin.draft_facts import needs_of
 from cluster.admin.policy_tools import _verdict

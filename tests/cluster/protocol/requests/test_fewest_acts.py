@@ -9,7 +9,8 @@ from worlds.started import StartedWorld
 
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.events import NodeDelays, date_of
-from assent._client.signing.verdicts import Verdicts, awaited_text, decided
+from assent._client.signing.verdict_words import decided
+from assent._client.signing.verdicts import Verdicts, awaited_text
 from assent.cli.request_rows import approval_rows, status_rows
 from assent.events import Level
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node

@@ -48,6 +48,7 @@ def test_a_node_is_told_and_so_are_the_others(
     assert alarms.count("clock-wrong") == 1
 
     monkeypatch.setattr("assent._client.signing.verdicts.now", lambda: world.now)
+    monkeypatch.setattr("assent._client.signing.verdict_words.now", lambda: world.now)
     view = world.request(wallet, payment(wallet))
     world.run(ms=3_000)
     verdicts = Verdicts(world.roster)

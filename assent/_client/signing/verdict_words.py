@@ -1,0 +1,92 @@
+"""Describe a node's verdict in words, and what must still happen before the node signs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from assent._client.signing.events import (
+    ABSENCES,
+    APPROVER_CODES,
+    IN_THE_APP,
+    delay_text,
+    lacking_view,
+    needs_owner,
+    with_codes,
+)
+from cluster.devices.client_views import NodeView
+from cluster.process.device_connection import now
+from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.report_codes import (
+    delay_end_in,
+    people_in,
+    tallies_in,
+    wait_in,
+)
+from cluster.protocol.requests.still_needed import StillNeeded, sentence
+from policy.judging.tags import awaits_chain
+from policy.profile.wording import remaining
+
+__all__ = ["clock_problem", "decided", "owners_advice", "status_of", "wait_left", "waits_for"]
+
+_DECISIONS = {
+    Decision.APPROVE: "approves",
+    Decision.ASK: "asks its owner",
+    Decision.WAIT: "waits",
+    Decision.REFUSE: "refuses",
+}
+
+
+def decided(decision: Decision, codes: Collection[str]) -> str:
+    """Describe a node's decision in words, such as `approves` or `asks its owner`."""
+    if decision is Decision.WAIT and awaits_chain(codes):
+        return f"waits for {lacking_view(codes)}"
+    if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
+        return _DECISIONS[Decision(decision)]
+    is_theirs = not needs_owner(codes)
+    return "asks the approvers" if is_theirs else "asks its owner and the approvers"
+
+
+def status_of(node: NodeView) -> str:
+    """Describe a node's verdict or why it gave none, or return "" if there is nothing to say yet."""
+    if node.reach == "misbehaved":
+        return "MISBEHAVED (an invalid partial signature), according to the coordinator"
+    if node.verdict is not None:
+        return with_codes(decided(node.verdict.decision, node.verdict.codes), node.verdict.codes)
+    return clock_problem(node) or ABSENCES.get(node.reach, "")
+
+
+def clock_problem(node: NodeView) -> str:
+    """Say by how much a node's clock is wrong, or return ""."""
+    off_ms = node.clock_off_ms(now().wall_ms)
+    return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
+
+
+def wait_left(codes: Collection[str]) -> str:
+    """Describe how long a verdict with these codes still waits for particular signers, or return ""."""
+    wait = wait_in(codes)
+    if wait is None or not wait.left_ms:
+        return ""
+    return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"
+
+
+def waits_for(still: StillNeeded | None, name: str, node: NodeView) -> tuple[str, ...]:
+    """Return a sentence for each thing that must still happen before this node signs."""
+    if still is None:
+        return ()
+    codes = () if node.verdict is None else node.verdict.codes
+    asks_people = bool(tallies_in(codes) or people_in(codes))
+    acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
+    ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
+    return (*map(sentence, acts), *([delay_text(ends_ms)] if ends_ms else []))
+
+
+def owners_advice(names: list[str], on_phones: Collection[str], command: str, some: str) -> str:
+    """Say how the owners of `names` approve. `some` is like "1 of " if not all of them must."""
+    phones = ", ".join(name for name in names if name in on_phones)
+    computers = ", ".join(name for name in names if name not in on_phones)
+    if not (phones and computers):
+        return f"{IN_THE_APP if phones else command} on {some}{phones or computers}"
+    if some:
+        return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
+    return f"{command} on {computers}, and {IN_THE_APP} on {phones}"
