@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -27,8 +27,9 @@ from assent.cli.money.paying import paying, read_with_names, unpaid_on_usage_err
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError, one_line
+from cluster.io.walletdb.labels import Labels
 from cluster.protocol.records.payments import PaymentKind, Role
-from taproot import OutPoint
+from taproot import Network, OutPoint
 
 __all__ = ["pay"]
 
@@ -180,22 +181,32 @@ def pay(
         ) as command,
         advising_on_intents(command, Role.PAY),
     ):
-        network = command.wallet.book.wallet.network
-        with reading_bill(order, payees, has_file=batch is not None):
-            asked = read_with_names(call, command, partial(read, network, command.wallet.labels), payees)
-            order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
-        command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
-        command.checks_payees = batch is not None and len(order.outputs) > 1
+        asked, order = _read_bill(call, command, order, read, payees, has_file=batch is not None)
         is_link = len(order.outputs) == len(order.links) == 1
-        way = (
-            prefers_invoice(command, order, is_named=bool(wallet))
-            if batch is None and not (order.intent or order.life_ms or queue)
-            else None
-        )
-        if way is not None:
+        may_choose = batch is None and not (order.intent or order.life_ms or queue)
+        if may_choose and (way := prefers_invoice(command, order, is_named=bool(wallet))) is not None:
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
         with _as_for_an_address(order) if is_link else nullcontext():
             _pay_asked(call, command, order, asked, options, dry_run=dry_run)
+
+
+def _read_bill(
+    call: Call,
+    command: PaymentCommand,
+    order: Order,
+    read: Callable[[Network, Labels], PayeeList],
+    typed: tuple[str, ...],
+    *,
+    has_file: bool,
+) -> tuple[PayeeList, Order]:
+    """Read the payees, and tell `command` what it is to pay. Return them, and the order that pays them."""
+    network = command.wallet.book.wallet.network
+    with reading_bill(order, typed, has_file=has_file):
+        asked = read_with_names(call, command, partial(read, network, command.wallet.labels), typed)
+        order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
+    command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
+    command.checks_payees = has_file and len(order.outputs) > 1
+    return asked, order
 
 
 @contextmanager
