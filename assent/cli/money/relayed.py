@@ -75,28 +75,8 @@ def pay_relayed(
     """
     with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
         service = command.service
-        with WalletDb.opened(service.node.datadir, service.wallet) as book:
-            labels = Labels(book)
-            check_names(service.node.datadir, service.wallet.charter, labels, typed)
-            learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
-            asked = with_learned_names(
-                partial(read, service.wallet.public.network, labels), typed, labels, learn
-            )
-        if (
-            has_route
-            or order.coins
-            or order.leaf
-            or order.offline
-            or order.intent
-            or order.life_ms
-            or order.may_queue
-        ):
-            raise ConfigError(
-                "--via channel, --max-fee, --provider, --coins, --leaf, --offline, --expires, --queue "
-                "and intents need the wallet's client; "
-                f"run this command on {client_device(service.node.datadir)}",
-                code="wrong-role",
-            )
+        asked = _read_with_names(service, read, typed)
+        _check_options(service, order, has_route=has_route)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
         order = order.paying(asked.payees)
@@ -111,6 +91,35 @@ def pay_relayed(
             call.output.give(facts, f"paid; the receipt (preimage): {preimage}")
         else:
             print_payment(call.output, result)
+
+
+def _read_with_names(
+    service: ServiceConnection, read: Callable[[Network, Labels], PayeeList], typed: Sequence[str]
+) -> PayeeList:
+    with WalletDb.opened(service.node.datadir, service.wallet) as book:
+        labels = Labels(book)
+        check_names(service.node.datadir, service.wallet.charter, labels, typed)
+        learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
+        return with_learned_names(partial(read, service.wallet.public.network, labels), typed, labels, learn)
+
+
+def _check_options(service: ServiceConnection, order: Order, *, has_route: bool) -> None:
+    """Raise ConfigError for an option that cannot be relayed to the first device."""
+    if (
+        has_route
+        or order.coins
+        or order.leaf
+        or order.offline
+        or order.intent
+        or order.life_ms
+        or order.may_queue
+    ):
+        raise ConfigError(
+            "--via channel, --max-fee, --provider, --coins, --leaf, --offline, --expires, --queue "
+            "and intents need the wallet's client; "
+            f"run this command on {client_device(service.node.datadir)}",
+            code="wrong-role",
+        )
 
 
 def bump_relayed(call: Call, wallet: str, name: str, fee: Fee, *, wait_s: int, yes: bool) -> None:
