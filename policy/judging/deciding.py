@@ -58,6 +58,12 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
             ),
             demands,
         )
+    return _decide_allowed(tier, facts, demands, covered)
+
+
+def _decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Covered) -> Decided:
+    """Work out which approvals and which delay are still due, for a spend that the tier does not refuse outright."""
+    action = tier.then
     reasons: list[Reason] = []
     if covered.grant is not None:
         demands = demands.with_these(covered.conditions)
