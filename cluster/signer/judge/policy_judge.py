@@ -7,14 +7,13 @@ one, and a node without any profile refuses everything.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Mapping
-from itertools import islice
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.kinds import MAX_CODES, NO_ID, Decision
+from cluster.protocol.messages.kinds import NO_ID, Decision
 from cluster.protocol.records.channel_payments import BookingRecord
 from cluster.protocol.records.clocks import SpendsMoved
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
@@ -25,9 +24,8 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.requests.intents import intended
 from cluster.protocol.requests.precedents import BINDS_MS
-from cluster.protocol.requests.report_codes import need_codes, output_code
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.roster.roster import PersonEntry, Roster
+from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
@@ -41,13 +39,13 @@ from cluster.signer.judge.judgement import (
     Gated,
     Judgement,
     OracleLookup,
-    OwnerReply,
     Replies,
     WaitStart,
 )
 from cluster.signer.judge.listed import ShiftedDates
 from cluster.signer.judge.profiles import Profiles, ReadPolicy, Texts
-from cluster.signer.judge.refusers import binding
+from cluster.signer.judge.replies import approvers_said, binding, owner_said
+from cluster.signer.judge.reporting import judgement_of
 from cluster.signer.judge.shadow import Shadow
 from cluster.signer.judge.suspensions import VOID_REQUESTS, Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
@@ -60,7 +58,6 @@ from policy.judging.facts import (
     ChainFacts,
     ChainUnknown,
     Facts,
-    OwnerSaid,
     PersonSaid,
     WalletFacts,
     WayFacts,
@@ -69,12 +66,10 @@ from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
-from policy.judging.passed_over import passed_over
 from policy.judging.rescuing import is_rescue
-from policy.judging.tags import awaits_chain
 from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
-from policy.verdict import Outcome, Reason
+from policy.verdict import Outcome
 from taproot import Network, OutPoint
 
 if TYPE_CHECKING:
@@ -170,16 +165,6 @@ class PolicyJudge(Timekeeper):
             ends += (refuser.at_ms + self._ahead_ms + BINDS_MS for refuser in awaited)
         return min(ends, default=None)
 
-    def _needs(self, result: PolicyJudgement, now: Now) -> tuple[str, ...]:
-        """Return the codes that say who must still act. A node that waits for its oracles asks nobody yet."""
-        if result.outcome not in (Outcome.ASK, Outcome.WAIT) or awaits_chain(result.codes):
-            return ()
-        until_ms = result.wait_until_ms
-        ends_ms = (
-            None if until_ms is None else now.wall_ms + until_ms + self._ahead_ms - self.budget_time(now)
-        )
-        return tuple(need_codes(result, ends_ms))
-
     # Judging.
 
     def see_chain(self, news: ChainReport | None) -> None:
@@ -237,29 +222,11 @@ class PolicyJudge(Timekeeper):
         if replies.is_waiting and result.outcome is Outcome.REFUSE and _may_pass_later(profile, facts, now):
             text = f"{tags.CHAIN_FRESH}: this node's clock is not confirmed yet; see `assent status`"
             return Judgement(Decision.WAIT, (tags.CHAIN_FRESH,), profile.digest, (text,))
-        booking, decision = result.booking, Decision(int(result.outcome))
-        return Judgement(
-            decision,
-            result.codes,
-            result.policy_digest,
-            tuple(f"{reason.tag}: {reason.text}" for reason in _telling(result, profile, facts)),
-            result.conditions,
-            result.question,
-            asks_owner=result.asks_owner,
-            number=result.number,
-            unlocked=result.unlocked,
-            wait_until_ms=self._judge_again_at_ms(result, facts, now),
-            notices=result.notices,
-            freezes=result.freezes,
-            grant=b"" if booking is None else booking.grant,
-            intent=b"" if booking is None else booking.intent,
-            asked=booking is not None and booking.asked,
-            height=None if booking is None else booking.height,
-            shadow=self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts),
-            chain=facts.chain,
-            role_wait=result.role_wait,
-            reports=(*self._needs(result, now), *_forbidden(profile, facts, result)),
-        )
+        decision = Decision(int(result.outcome))
+        again_at_ms = self._judge_again_at_ms(result, facts, now)
+        shadow = self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts)
+        lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
+        return judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
 
     def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:
         """Add what a channel wallet's channels demand of a spend to the profile's judgement of it."""
@@ -296,6 +263,7 @@ class PolicyJudge(Timekeeper):
         initiator = self._roster.person_of(subject.client)
         book = self.book_of(wallet.wallet_id)
         chain = self._chain(subject, book, now)
+        profile = self.profiles.profile_for(wallet.wallet_id)
         facts = Facts(
             spend=subject.spend,
             spend_id=subject.spend_id,
@@ -308,8 +276,8 @@ class PolicyJudge(Timekeeper):
             book=book,
             chain=chain if isinstance(chain, ChainFacts) else None,
             chain_unknown=chain if isinstance(chain, ChainUnknown) else None,
-            owner_said=_owner_reply(replies.owner, ahead_ms),
-            people=tuple(self._approver_replies(subject, replies)),
+            owner_said=owner_said(replies.owner, ahead_ms),
+            people=tuple(approvers_said(replies, subject, self._roster, self.suspensions, profile, ahead_ms)),
             refusers=self._refusers(subject, replies, book, now),
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
@@ -334,22 +302,6 @@ class PolicyJudge(Timekeeper):
         intent = intended(subject.intent, self._roster)
         is_void = self.suspensions.fault(subject.intent.device, subject.wallet.wallet_id)
         return dataclasses.replace(intent, device="") if is_void else intent
-
-    def _approver_replies(self, subject: Subject, replies: Replies) -> Iterator[PersonSaid]:
-        """Yield the approvers' replies that count, with their names and roles.
-
-        Suspending or removing an approver voids their approvals. Their rejections stand, except of a rescue.
-        """
-        wallet_id = subject.wallet.wallet_id
-        for reply in replies.people:
-            entries = (*self._roster.people, *self._roster.former)
-            person = next((entry for entry in entries if entry.identity == reply.identity), None)
-            if self.suspensions.fault(reply.identity, wallet_id):
-                profile = self.profiles.profile_for(wallet_id)
-                if reply.yes or (profile is not None and is_rescue(profile, subject.spend)):
-                    continue
-            if isinstance(person, PersonEntry):
-                yield PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - self._ahead_ms)
 
     def _refusers(self, subject: Subject, replies: Replies, book: Book, now: Now) -> tuple[PersonSaid, ...]:
         """Return the rejections of the request's payees that bind it. None binds a rescue, or outlasts a suspension."""
@@ -448,29 +400,3 @@ def _may_pass_later(profile: Profile, facts: Facts, now: Now) -> bool:
         return False
     confirmed = ClockReading(max(facts.clock.now_ms, now.wall_ms), in_doubt=False)
     return judge(profile, replace(facts, clock=confirmed)).outcome is not Outcome.REFUSE
-
-
-def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
-    """Convert the owner's reply for the policy, changing its time from the policy clock to wall time."""
-    if reply is None:
-        return None
-    return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)
-
-
-def _forbidden(profile: Profile, facts: Facts, result: PolicyJudgement) -> Iterator[str]:
-    """Yield a code for the first outputs of a refused batch whose payees are refused at any amount."""
-    is_batch = len(facts.spend.outputs_to_others) > 1
-    if is_batch and result.outcome is Outcome.REFUSE and not result.freezes and not facts.frozen:
-        from policy.judging.forbidden import forbidden_outputs  # imported late: few requests get here
-
-        yield from map(output_code, islice(forbidden_outputs(profile, facts), MAX_CODES // 2))
-
-
-def _telling(result: PolicyJudgement, profile: Profile, facts: Facts) -> list[Reason]:
-    """Return the reasons, with why earlier tiers did not match. Omit "tier X approves" if the spend is not approved."""
-    reasons = [
-        reason
-        for reason in result.reasons
-        if result.outcome is Outcome.APPROVE or (reason.tag, reason.outcome) != (tags.TIER, Outcome.APPROVE)
-    ]
-    return [*reasons, *passed_over(result, profile, facts)]

@@ -1,4 +1,4 @@
-"""Decides whose earlier refusal of a payee still binds a request."""
+"""Decides which replies count for a request: the owner's, the approvers', and earlier refusals of its payees."""
 
 from __future__ import annotations
 
@@ -7,9 +7,42 @@ from collections.abc import Iterable, Iterator
 
 from cluster.protocol.requests.precedents import BINDS_MS, EarlierRefusal, payments_in
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import PersonEntry, Roster
+from cluster.signer.judge.judgement import OwnerReply, Replies
+from cluster.signer.judge.suspensions import Suspensions
 from policy.budget.book import Book
-from policy.judging.facts import PersonSaid
+from policy.judging.facts import OwnerSaid, PersonSaid
+from policy.judging.rescuing import is_rescue
+from policy.profile.profile import Profile
+
+
+def owner_said(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
+    """Convert the owner's reply for the policy, changing its time from the policy clock to wall time."""
+    if reply is None:
+        return None
+    return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)
+
+
+def approvers_said(
+    replies: Replies,
+    subject: Subject,
+    roster: Roster,
+    suspensions: Suspensions,
+    profile: Profile | None,
+    ahead_ms: int,
+) -> Iterator[PersonSaid]:
+    """Yield the approvers' replies that count, with their names and roles.
+
+    Suspending or removing an approver voids their approvals. Their rejections stand, except of a rescue.
+    """
+    for reply in replies.people:
+        entries = (*roster.people, *roster.former)
+        person = next((entry for entry in entries if entry.identity == reply.identity), None)
+        is_suspended = suspensions.fault(reply.identity, subject.wallet.wallet_id)
+        if is_suspended and (reply.yes or (profile is not None and is_rescue(profile, subject.spend))):
+            continue
+        if isinstance(person, PersonEntry):
+            yield PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - ahead_ms)
 
 
 def binding(
