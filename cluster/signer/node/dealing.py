@@ -32,7 +32,8 @@ from cluster.protocol.wallets.origin import Origin, origin_of
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.keygen import KeygenHandler
-from cluster.signer.node.members import MEMBER_CHANGE, MemberHandler
+from cluster.signer.node.member_reports import MEMBER_CHANGE
+from cluster.signer.node.members import MemberHandler
 from cluster.signer.node.share_book import ShareBook
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallet_copies import copy_of, has_conflict, host_key_rival, received

@@ -12,16 +12,14 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from cluster.protocol.machine.member_sync import MemberSync
-from cluster.protocol.machine.step import Notice, Now
+from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board, Change, Versioned
-from cluster.protocol.members.exchange import next_serial, publish
+from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.inherited import inherited_changes, links_to_sign
 from cluster.protocol.members.proposing import propose, withdraw
 from cluster.protocol.members.statements import (
     ACKNOWLEDGEMENT,
     LINK,
-    REPORT_EVERY_MS,
     Answer,
     Countdown,
     Edits,
@@ -46,19 +44,14 @@ from cluster.protocol.records.members import (
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.node.countdowns import Outlook, forecast, has_changed
+from cluster.signer.node.countdowns import Outlook, forecast
+from cluster.signer.node.member_reports import MemberReports, next_report_ms
 from cluster.signer.node.member_rules import Delay, Trust, delay_of, strictest_rule
 from cluster.signer.node.owner_commands import MemberCommand, MembersAnswered, MembersProposed
 from cluster.signer.peers.ages import witnessed_age
 from cluster.signer.peers.heartbeats import BeatHandler
 from policy.budget.elapsed import Moment
 from policy.profile.profile import Profile
-
-MEMBER_CHANGE = "member-change"
-"""The alarm code for a proposal to change the roster, and for a refusal of one."""
-
-REPORT_FOR_MS = 60 * 86_400_000
-"""A node reports a proposal's age every hour for 60 days, and whenever one of its own delays ends."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,8 +100,7 @@ class MemberHandler:
         self._signed: set[LinkSigned] = set()
         self._signed_ids: set[bytes] = set()
         self._inherited: frozenset[bytes] = frozenset()
-        self._voted: set[bytes] = set()
-        self._refusals_shown: set[tuple[bytes, bytes]] = set()
+        self._reports = MemberReports(self.board, identity)
 
     def apply(self, entry: Body) -> None:
         """Update the board and this node's own part from a new or replayed record."""
@@ -335,8 +327,8 @@ class MemberHandler:
         """Do what is due for one proposal, and return the time until its age must be reported again."""
         if change.id not in self._seen:
             self._begin(change, turn)
-            self._notify(change, change.author, "proposes", turn)
-        self._show_refusals(change, turn)
+            self._reports.notify(change, change.author, "proposes", turn)
+        self._reports.show_refusals(change, turn)
         standing, answered = self.standing(change, turn.now), self._answers.get(change.id)
         endorsement = None
         if answered is not None and answered.yes and not standing.void:
@@ -344,11 +336,13 @@ class MemberHandler:
             if is_due or standing.is_signed:
                 endorsement = self._carry_out(change, turn)
         age_ms = self._own_age_ms(change, turn.now)
-        version = self.board.version
-        self._vote(Vote(0, change.id, standing.answer, age_ms, endorsement), standing.delay, turn)
-        if not change.body.edits.resumed:
-            self._count_down(change, standing, turn, has_voted=self.board.version != version)
-        return _next_report_ms(age_ms, standing.delay) - age_ms
+        vote = Vote(0, change.id, standing.answer, age_ms, endorsement)
+        has_voted = self._reports.vote(vote, standing.delay, turn)
+        # A countdown alone is not worth a round trip from an air-gapped signer.
+        if not change.body.edits.resumed and (change.id in self._reports.voted or not self.is_offline):
+            countdown = self.countdown(change, standing, turn.now)
+            self._reports.count_down(change, countdown, turn, has_voted=has_voted)
+        return next_report_ms(age_ms, standing.delay) - age_ms
 
     def _carry_out(self, change: Change, turn: Turn) -> Endorsement | None:
         """End the suspensions that a proposal names, or sign its link behind the newest epoch."""
@@ -374,35 +368,6 @@ class MemberHandler:
         )
         return Endorsement(parent.id, signature.signature)
 
-    def _vote(self, vote: Vote, delay: Delay, turn: Turn) -> None:
-        old = self.board.votes(vote.proposal_id).get(self.board.me)
-        if old is not None:
-            is_same = (old.body.answer, old.body.endorsement) == (vote.answer, vote.endorsement)
-            if is_same and (
-                vote.age_ms < _next_report_ms(old.body.age_ms, delay) or _is_stale(old.body, delay)
-            ):
-                return
-        self._publish(vote, old, turn)
-
-    def _count_down(self, change: Change, standing: Standing, turn: Turn, *, has_voted: bool) -> None:
-        # A countdown alone is not worth a round trip from an air-gapped signer.
-        if has_voted:
-            self._voted.add(change.id)
-        if change.id in self._voted or not self.is_offline:
-            old, new = (
-                self.board.countdowns(change.id).get(self.board.me),
-                self.countdown(change, standing, turn.now),
-            )
-            if has_voted or old is None or has_changed(old.body, new):
-                self._publish(new, old, turn)
-
-    def _publish(self, body: Vote | Countdown, old: Versioned | None, turn: Turn) -> None:
-        try:
-            serial = next_serial(old, turn.now.wall_ms)
-        except ValueError:
-            return  # peers would not store it now
-        publish(self.board, replace(body, serial=serial), self._identity, turn.now.wall_ms, turn.store)
-
     def _acknowledge(self, turn: Turn) -> None:
         """Acknowledge the current epoch, unless this node has signed a rival that could still displace it."""
         history = self.board.history
@@ -419,28 +384,3 @@ class MemberHandler:
         turn.store(
             LinkRecord(turn.now.wall_ms, replace(link, acknowledgements=(*link.acknowledgements, own)))
         )
-
-    def _show_refusals(self, change: Change, turn: Turn) -> None:
-        for author, vote in self.board.votes(change.id).items():
-            if vote.body.answer is Answer.NO and (change.id, author) not in self._refusals_shown:
-                self._refusals_shown.add((change.id, author))
-                self._notify(change, author, "refuses", turn)
-
-    def _notify(self, change: Change, who: bytes, verb: str, turn: Turn) -> None:
-        from cluster.protocol.members.describing import summary
-
-        if who != self.board.me:
-            text = (
-                f"{self.board.roster.name_of(who)} {verb} a change of members: {summary(change, self.board)}"
-            )
-            turn.notify(Notice(change.id, "", f"{text}; see `assent member list`", MEMBER_CHANGE))
-
-
-def _next_report_ms(age_ms: int, delay: Delay) -> int:
-    """Return the next age after `age_ms` at which a node reports it."""
-    hour_ms = (age_ms // REPORT_EVERY_MS + 1) * REPORT_EVERY_MS
-    return min(ms for ms in (hour_ms, delay.short_ms, delay.long_ms) if ms > age_ms)
-
-
-def _is_stale(vote: Vote, delay: Delay) -> bool:
-    return vote.age_ms >= max(REPORT_FOR_MS, delay.long_ms)
