@@ -31,6 +31,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.closing import receive_close
+from cluster.signer.node.intake import Intake
 from cluster.signer.node.orders import Orders
 from cluster.signer.node.peer_refusals import refusing_nodes
 from cluster.signer.node.people import People
@@ -67,7 +68,8 @@ class SigningHandler:
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
-        self.verdicts = Verdicts(roster, me, vault, judge, wallets, self.tickets, heads)
+        self.verdicts = Verdicts(roster, me, vault, judge, self.tickets, heads)
+        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
         self._people = People(roster, judge, self.tickets, self.verdicts)
@@ -167,7 +169,7 @@ class SigningHandler:
         """
         has_ended = self.has_early_final(message)
         end = self._early_finals.pop(message.header.sender, None)
-        self.verdicts.propose(message, request, turn, silently=has_ended)
+        self.intake.propose(message, request, turn, silently=has_ended)
         ticket = self.tickets.whole.get(message.header.request_id)
         if end is None or not has_ended or ticket is None:
             return

@@ -6,19 +6,15 @@ for as long as the policy still approves.
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
-from cluster.protocol.machine.turn import About, Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
-    MAX_CODES,
-    NO_ID,
-    Busy,
     Decision,
     Kind,
     Nonces,
-    SignedMessage,
     Verdict,
     Withdraw,
 )
@@ -32,21 +28,16 @@ from cluster.protocol.records.journal import (
     UnsureWaitRecord,
     WaitRecord,
 )
-from cluster.protocol.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
-from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 from cluster.protocol.requests.offers import NONCES_USED
-from cluster.protocol.requests.payment_orders import carries_order
 from cluster.protocol.requests.precedents import Precedent
-from cluster.protocol.requests.subject import Subject, parse_request, request_number
+from cluster.protocol.requests.subject import Subject, request_number
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge, Judgement
-from cluster.signer.judge.suspensions import NOT_A_MEMBER
 from cluster.signer.node.chain import store_chain_facts
 from cluster.signer.node.owner_commands import Answer
-from cluster.signer.node.rescue_gate import check_asker, may_ask
 from cluster.signer.node.swaps import store_swaps
-from cluster.signer.node.ticket import State, Ticket, TicketTrace
+from cluster.signer.node.ticket import State, Ticket
 from cluster.signer.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
 from cluster.signer.peers.heads import HeadHandler
@@ -66,123 +57,21 @@ class Verdicts:
     """Judges requests and sends the verdicts."""
 
     def __init__(
-        self,
-        roster: Roster,
-        me: bytes,
-        vault: Vault,
-        judge: Judge,
-        wallets: Mapping[bytes, Wallet],
-        tickets: Tickets,
-        heads: HeadHandler,
+        self, roster: Roster, me: bytes, vault: Vault, judge: Judge, tickets: Tickets, heads: HeadHandler
     ) -> None:
         self._roster = roster
         self._me = me
         self._vault = vault
         self._judge = judge
-        self._wallets = wallets
         self._tickets = tickets
         self._heads = heads
         self.counts = {decision.name.lower(): 0 for decision in Decision}
-
-    # Messages from the coordinator.
-
-    def propose(
-        self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
-    ) -> None:
-        """Parse, store and evaluate a new request, and send the verdict unless `silently` is set. For a known
-        request, send its verdict again.
-        """
-        inner = open_inner(request, Kind.REQUEST)
-        coordinator = message.header.sender
-        if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
-            self._send_unstored(inner.header, coordinator, (NOT_A_MEMBER,), turn)
-            return
-        check_asker(self._roster, inner)
-        wallet = self._wallets.get(inner.header.wallet_id)
-        if wallet is None and self._roster.first.node(self._me):
-            self._send_unstored(inner.header, coordinator, ("request-wallet",), turn)
-            return
-        if wallet is None or not wallet.may_sign:
-            # others may learn first that the wallet is ready, or that this newcomer holds a share of it
-            self._busy(inner, coordinator, 2_000, turn)
-            return
-        known = self._tickets.whole.get(inner.header.request_id)
-        if known is not None:
-            self._repeat(known, coordinator, turn)
-            return
-        ended = self._tickets.trace(inner.header.request_id)
-        if ended is not None:
-            self.send_ended(ended, coordinator, turn)
-            return
-        if inner.header.expires_at_ms < turn.now.wall_ms:
-            self._send_unstored(inner.header, coordinator, ("request-expired",), turn)
-            return
-        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, is_payment=carries_order(inner)):
-            self._busy(inner, coordinator, 60_000, turn)
-            return
-        try:
-            subject = parse_request(wallet, inner)
-        except BadRequest as bad:
-            self._send_unstored(inner.header, coordinator, (bad.code,), turn)
-            return
-        if wallet.charter.participant(self._me) not in subject.route.nodes:
-            self._send_unstored(inner.header, coordinator, ("request-leaf",), turn)
-            return
-        if not may_ask(self._roster, self._judge, subject):
-            self._send_unstored(inner.header, coordinator, ("request-stranger",), turn)
-            return
-        ticket = self._tickets.take(subject, inner, turn)
-        self.judge_again(ticket, turn)
-        if not silently:
-            self.speak(ticket, coordinator, turn)
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the first verdict on a request, and ask the owner if the policy requires it."""
         self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
-
-    def send_ended(self, ended: TicketTrace, coordinator: bytes, turn: Turn) -> None:
-        """Refuse an ended request, unless it is a booked payment, whose approval other members may need."""
-        is_booked = ended.state == State.BOOKED and ended.wallet_id in self._tickets.booked
-        codes = self._tickets.booked[ended.wallet_id].codes(ended) if is_booked else ended.codes
-        decision = Decision.APPROVE if is_booked and not codes else Decision.REFUSE
-        codes = ended.judged if decision is Decision.APPROVE else codes
-        self._send_unstored(ended, coordinator, codes, turn, ended.spend_id, ended.policy_digest, decision)
-
-    def _send_unstored(
-        self,
-        about: About,
-        coordinator: bytes,
-        codes: tuple[str, ...],
-        turn: Turn,
-        spend_id: bytes = NO_ID,
-        policy_digest: bytes = NO_ID,
-        decision: Decision = Decision.REFUSE,
-    ) -> None:
-        """Answer a request that is invalid, unknown here or already ended, without storing anything."""
-        verdict = Verdict(
-            decision=decision,
-            codes=codes[:MAX_CODES],
-            spend_id=spend_id,
-            policy_digest=policy_digest,
-            lineage=turn.lineage,
-            chain_height=turn.head.height,
-            chain_head=turn.head.hash,
-            need_nodes=0,
-            roles=(),
-            never_only=(),
-            policies=(),
-            expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
-        )
-        turn.send_about(about, Kind.VERDICT, coordinator, verdict)
-
-    def _busy(self, inner: Message, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
-        turn.send_about(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))
-
-    def _repeat(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
-        self.judge_again(ticket, turn)
-        self.send_verdict(ticket, coordinator, turn)
 
     def judge_again(self, ticket: Ticket, turn: Turn) -> None:
         """Judge a request with the current budgets, clock and replies, and store the judgement if it changed."""

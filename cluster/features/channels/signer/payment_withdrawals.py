@@ -30,7 +30,7 @@ class Withdrawals:
         self, membership: Membership, judge: Judge, signing: SigningHandler, ends: PaymentEnds
     ) -> None:
         self._membership, self._judge, self._paid, self._ends = membership, judge, judge.with_payments(), ends
-        self._tickets, self._verdicts = signing.tickets, signing.verdicts
+        self._tickets, self._intake = signing.tickets, signing.intake
         self.open = self._paid.open_of(membership.wallet_id)
         signing.tickets.booked[membership.wallet_id] = self
 
@@ -116,4 +116,4 @@ class Withdrawals:
     def _store(self, record: AnswerRecord | ApproverReplyRecord, trace: TicketTrace, turn: Turn) -> None:
         turn.store(record, trace.wallet_id)
         for coordinator in turn.coordinators:
-            self._verdicts.send_ended(trace, coordinator, turn)
+            self._intake.send_ended(trace, coordinator, turn)
