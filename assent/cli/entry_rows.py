@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.signing.events import date_of
+from cluster.admin.dates import local_date
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import one_line
 
@@ -11,7 +11,7 @@ __all__ = ["payee_entry", "payee_text", "to_answer"]
 
 def to_answer(entry_id: str, until_ms: int | None = None) -> str:
     """Return the line that says how to answer an entry, and by when."""
-    when = "" if until_ms is None else f", by {date_of(until_ms)}"
+    when = "" if until_ms is None else f", by {local_date(until_ms)}"
     return f"  to answer: `assent approve {entry_id[:16]}` or `assent refuse {entry_id[:16]}`{when}"
 
 
@@ -26,6 +26,6 @@ def payee_entry(payee: PayeeProposed) -> str:
     if payee.is_asked:
         rows.append(to_answer(payee.id, payee.expires_at_ms))
     elif "cancel" in payee.can:
-        when = "" if payee.takes_effect_at_ms is None else f", by {date_of(payee.takes_effect_at_ms)}"
+        when = "" if payee.takes_effect_at_ms is None else f", by {local_date(payee.takes_effect_at_ms)}"
         rows.append(f"  to stop it: `assent refuse {short}`{when}")
     return "\n".join(rows)

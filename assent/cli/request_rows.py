@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from assent._client.signing.events import date_of, lacking_view, still_text
+from assent._client.signing.events import lacking_view, still_text
 from assent.cli.output import foreign
+from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
@@ -58,7 +59,7 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
         status = f"ended; the payment through channels {'is paid' if request.payment_progress == 'paid' else 'failed'}"
     rows = [f"  status: {status}"]
     if request.state == "open":
-        rows.append(f"  expires: {date_of(request.expires_at_ms)}")
+        rows.append(f"  expires: {local_date(request.expires_at_ms)}")
     if request.approvals is not None:
         rows += approval_rows(request.approvals, people)
     if request.number and request.state == "open":

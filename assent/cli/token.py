@@ -8,7 +8,6 @@ import click
 from msgspec import structs
 
 from assent._client.payment_state.model import Status
-from assent._client.payments.wording import date_of
 from assent._client.tokens.revocation import Revocation, TokenPayment, revoke_and_withdraw
 from assent._client.tokens.tokens import (
     MAX_QUEUED,
@@ -24,6 +23,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.money.table import table
 from assent.cli.output import foreign
+from cluster.admin.dates import local_date
 from cluster.errors import UsageError
 from cluster.process.party import Party
 from cluster.protocol.records.tokens import Scope
@@ -186,7 +186,7 @@ def _advice(info: TokenInfo) -> Iterator[str]:
     yield "Whoever has it and can reach the wallet service can"
     yield from (f"  - {_THIEF_CAN[scope]}" for scope in info.scopes)
     if info.expires_ms is not None:
-        yield f"It expires at {date_of(info.expires_ms)}; give the program a new token before then."
+        yield f"It expires at {local_date(info.expires_ms)}; give the program a new token before then."
     yield f"If it leaks, run `assent token revoke {info.name}`."
 
 
@@ -198,14 +198,14 @@ def _table(tokens: Sequence[TokenInfo]) -> str:
 def _row(info: TokenInfo) -> tuple[str, ...]:
     status = "valid"
     if info.revoked_ms is not None:
-        status = f"revoked {date_of(info.revoked_ms)}"
+        status = f"revoked {local_date(info.revoked_ms)}"
     elif info.expires_ms is not None:
-        status = f"{'expired' if info.is_expired else 'valid until'} {date_of(info.expires_ms)}"
+        status = f"{'expired' if info.is_expired else 'valid until'} {local_date(info.expires_ms)}"
     return (
         info.name,
         info.id[:8],
         ",".join(info.scopes),
         info.wallet or "(all)",
-        date_of(info.created_ms),
+        local_date(info.created_ms),
         status,
     )

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from cluster.admin.dates import local_date
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
@@ -143,12 +143,12 @@ class _Screen:
         who = "you" if party.identity == self.me else who
         more = f", and payments to {refusal.more} more of these payees," if refusal.more else ""
         what = f"{sats(refusal.sats)} to {self._payee(output)}{more}"
-        line = f"REFUSED BEFORE: {who} refused {what} at {_time(refusal.at_s)}"
+        line = f"REFUSED BEFORE: {who} refused {what} at {local_date(1000 * refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
         if until_ms > self.wall_ms and any(party.name in people_in(codes) for codes in self.codes.values()):
             approval = "your approval" if who == "you" else f"the approval of {who}"
-            line += f"; so until {_time(until_ms // 1000)} this needs {approval}"
+            line += f"; so until {local_date(until_ms)} this needs {approval}"
         return line
 
     def _payee(self, output: SpendOutput) -> str:
@@ -164,7 +164,7 @@ class _Screen:
             first, *others = one.repeated_by(self.spend)
             what = f"{sats(first.amount_sats)} to {self._payee(first)}"
             what += f" and {len(others)} more of these payments" if others else ""
-            text = _HOW[one.how].format(what=what, when=_time(one.at_ms // 1000), id=one.request_id.hex()[:8])
+            text = _HOW[one.how].format(what=what, when=local_date(one.at_ms), id=one.request_id.hex()[:8])
             yield f"REPEAT: {text}; {_TWICE}"
         tellers: dict[str, list[str]] = {}
         for name, codes in self.codes.items():
@@ -174,7 +174,3 @@ class _Screen:
         for short_id, names in tellers.items():
             what = "the same amount to the same payee in the last 30 days"
             yield f"REPEAT: {', '.join(names)} signed {what}, in request {short_id}; {_TWICE}"
-
-
-def _time(at_s: int) -> str:
-    return f"{datetime.fromtimestamp(at_s):%Y-%m-%d %H:%M}"  # local time, as on the rest of the screen

@@ -1,7 +1,8 @@
-"""Shared formatting of amounts, durations and untrusted strings."""
+"""Shared formatting of amounts, durations, dates and untrusted strings."""
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # the settings parser imports this module and must not load the Bitcoin library
@@ -58,6 +59,11 @@ def elapsed(milliseconds: int) -> str:
     if days:
         return f"{days}d {hours}h"
     return f"{hours}h" if hours else f"{milliseconds // _MINUTE}min"
+
+
+def utc_date(wall_ms: int) -> str:
+    """Format a time in UTC, rounded down to the minute."""
+    return f"{datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=wall_ms):%Y-%m-%d %H:%M} UTC"
 
 
 def _decimal(value: int, digits: int) -> str:

@@ -9,7 +9,7 @@ import pytest
 from stored.old_payments import DAY_S, OldClient
 
 from assent._client.payment_state.migration.rows import OLD_TABLES, parse_intention
-from assent._client.payments.wording import date_of
+from cluster.admin.dates import local_date
 from cluster.process.party import opened
 from cluster.protocol.records.payments import PaymentKind
 
@@ -170,7 +170,7 @@ def test_a_confirmed_payment_is_not_paid_again_and_names_its_date(old):
     # Its row was last changed today, by the command that reported the confirmation.
     created_ms = old.payments()["confirmed"]["created_ms"]
     assert created_ms / 1000 == pytest.approx(old.steps["confirmed"]["at_s"], abs=30)
-    assert date_of(created_ms) in text
+    assert local_date(created_ms) in text
     assert old.repeat("unreported", fails=11)["outcome"] == "already_paid"
     assert old.repeat("sent again", fails=11)["outcome"] == "already_paid"
     assert old.asked == []

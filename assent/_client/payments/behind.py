@@ -11,9 +11,10 @@ from assent._client.payment_state.model import LONG_LIFE_MS, SWEEPING, Payment, 
 from assent._client.payments.coins import unfrozen_sats
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
-from assent._client.payments.wording import date_of, describe
+from assent._client.payments.wording import describe
 from assent._client.state import SyncedWallet
 from assent.events import Event
+from cluster.admin.dates import local_date
 from cluster.protocol.records.payments import QueuedRecord
 from taproot import CHANGE, WalletPath
 from taproot.choose import Terms
@@ -32,7 +33,7 @@ class QueuedBehind(Event, frozen=True):
         """Return what is queued, what it waits for, and for how long."""
         return (
             f"queue {self.summary}\nit is drafted, with its fee, once payment {self.ahead} is sent or has ended, "
-            f"and expires at {date_of(self.deadline_ms)}"
+            f"and expires at {local_date(self.deadline_ms)}"
         )
 
 

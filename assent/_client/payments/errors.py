@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
-from assent._client.payments.wording import date_of, explain_stage, explain_stop, shown_txid
+from assent._client.payments.wording import explain_stage, explain_stop, shown_txid
+from cluster.admin.dates import local_date
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
 from cluster.protocol.records.payments import StopReason, StopRecord
 from policy.profile.wording import shown
@@ -33,7 +34,7 @@ def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: st
         )
     how = "through a channel" if payment.channel else f"in {shown_txid(state.paying_txid(payment))}"
     return AlreadyPaid(
-        f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, {how}; "
+        f"{lead}this was already paid, by payment {payment.short_id} of {local_date(payment.record.at_ms)}, {how}; "
         f"{advice}"
     )
 

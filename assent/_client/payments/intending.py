@@ -11,9 +11,9 @@ from assent._client.payment_state.model import LONG_LIFE_MS, Attempt
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Intending
 from assent._client.payments.selection import Selector
-from assent._client.payments.wording import date_of
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
+from cluster.admin.dates import local_date
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.codec import BadMessage, MessageSigner
 from cluster.protocol.messages.intent import MAX_PAYMENTS
@@ -46,7 +46,7 @@ class IntentEndsFirst(Event, frozen=True):
 
     def describe(self) -> str:
         """Return until when the nodes can sign, and how to get more time."""
-        return f"the nodes must sign by {date_of(self.expires_ms)}, when the intent expires, or it needs a new one"
+        return f"the nodes must sign by {local_date(self.expires_ms)}, when the intent expires, or it needs a new one"
 
 
 def expiry_notices(intent: SignedIntent, deadline_ms: int) -> list[Event]:
@@ -81,7 +81,7 @@ def verified_intent(wallet: SyncedWallet, signed: SignedMessage | None) -> Signe
         raise UsageError("the intent's signer is not a client of the roster", code="intent-unknown-signer")
     if intent.expires_at_ms <= wallet.ledger.now_ms():
         raise UsageError(
-            f"the intent expired at {date_of(intent.expires_at_ms)}; make a new one", code="invalid-intent"
+            f"the intent expired at {local_date(intent.expires_at_ms)}; make a new one", code="invalid-intent"
         )
     return intent
 

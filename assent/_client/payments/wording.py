@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
-from assent._client.signing.events import date_of
 from assent._client.signing.verdicts import awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
@@ -14,7 +13,6 @@ from taproot import Network, script_to_address
 
 __all__ = [
     "NEEDS_INTENT",
-    "date_of",
     "describe",
     "explain_channel",
     "explain_queued",

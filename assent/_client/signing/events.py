@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from datetime import datetime
 from typing import ClassVar
 
 from assent.events import Event, Level
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.match_words import request_words
@@ -57,14 +57,9 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_
     return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
 
 
-def date_of(time_ms: int) -> str:
-    """Return a Unix time as a local date and time."""
-    return f"{datetime.fromtimestamp(time_ms // 1000).astimezone():%Y-%m-%d %H:%M}"
-
-
 def delay_text(ends_ms: int) -> str:
     """Return the sentence that says when a policy's delay ends."""
-    return f"the policy's delay ends at {date_of(ends_ms)}"
+    return f"the policy's delay ends at {local_date(ends_ms)}"
 
 
 def still_text(still: StillNeeded) -> str:
@@ -220,7 +215,7 @@ class ActsAwaited(Event, frozen=True):
     def describe(self) -> str:
         """Return who must still act, by when, and how."""
         how = f" (approvers {self.command} on their own devices)" if self.command else ""
-        return f"still needed by {date_of(self.expires_at_ms)}: {self.acts}{how}"
+        return f"still needed by {local_date(self.expires_at_ms)}: {self.acts}{how}"
 
 
 class ApprovalsMissing(Event, frozen=True):
@@ -263,7 +258,7 @@ class SignersAwaited(Event, frozen=True):
     def describe(self) -> str:
         """Return whom the payment waits for, until when, and what happens then."""
         return (
-            f"waiting for {' and '.join(self.nodes)} until {date_of(self.until_ms)}; then other devices can sign "
+            f"waiting for {' and '.join(self.nodes)} until {local_date(self.until_ms)}; then other devices can sign "
             f"instead, unless {' or '.join(self.nodes)} rejects it (a computer counts this time only while it runs, "
             "so leave on those that will sign)"
         )

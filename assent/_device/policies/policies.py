@@ -9,11 +9,10 @@ from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from typing import ClassVar
 
-from assent._device.dates import local_date
 from assent._device.policies.profile_files import profile_of, profiles_of, wall_ms
 from assent.events import Event, Level, Progress
 from assent.node import Node
-from cluster.admin.end_replies import end_lines
+from cluster.admin.end_words import end_lines
 from cluster.admin.facts import no_policy, no_wallet
 from cluster.admin.pending import ChangeShown, Difference, PolicySet
 from cluster.admin.reports import Simulated
@@ -193,7 +192,7 @@ def change_waits(change: ChangeShown) -> Waiting:
     missing = "; ".join(change.missing or ())
     text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
     if change.end is not None and change.end.until_ms is not None:
-        text += f"; it {'; '.join(end_lines(change.end, local_date))}"
+        text += f"; it {'; '.join(end_lines(change.end))}"
     if change.missing_consents:
         text += f"; to consent, they run `assent approve {short_id}` on their own devices"
     return Waiting(text, code="policy-change-pending")

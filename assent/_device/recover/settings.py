@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from assent._device.dates import local_date
 from assent.events import Event, Level
+from cluster.admin.dates import local_date
 from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.walletdb.backend_config import BackendConfig, CoreBackend, NodeBackend
 from cluster.process.config import Config, parse_config
@@ -48,7 +48,8 @@ class SettingsRestored(Event, frozen=True):
             rows.append(f"{who} may pay through this device (`door.payers` in the coordinator's config.yaml)")
         head = "No settings of this node were found, so it has the defaults:"
         if self.changed_ms is not None:
-            head = f"Restored this device's settings as they were on {local_date(self.changed_ms)}:"
+            changed = local_date(self.changed_ms, with_zone=True)
+            head = f"Restored this device's settings as they were on {changed}:"
         last = (
             "Later changes are lost. Before you start the node, correct config.yaml; before you set a policy, "
             "repeat any later `assent member suspend NAME`."

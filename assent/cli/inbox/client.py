@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from assent._client.payments.results import PaymentInfo
-from assent._client.signing.events import date_of
 from assent._device.inbox.at_client import inbox_at_client, no_vote
 from assent.cli.call import Call
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import NOTHING_WAITS
 from assent.cli.member.screens import change_text
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 
 __all__ = ["answer", "show"]
@@ -42,6 +42,6 @@ def _payment_text(payment: PaymentInfo) -> str:
     request = f" as request {payment.request_id[:16]}" if payment.request_id else ""
     return (
         f"payment {short}: {one_line(payment.summary)}\n"
-        f"  waits for approval{request}, until {date_of(payment.deadline_ms)}\n"
+        f"  waits for approval{request}, until {local_date(payment.deadline_ms)}\n"
         f"  `assent payments {short}` shows who must answer, and `assent cancel {short}` withdraws it"
     )

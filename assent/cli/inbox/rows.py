@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from assent._client.signing.events import date_of, still_text
+from assent._client.signing.events import still_text
 from assent._device.inbox.at_node import NodeInbox
 from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.member.screens import change_text
@@ -12,6 +12,7 @@ from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
 from assent.cli.request_rows import people_in, spend_rows_of, status_rows
 from assent.events import Level
+from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown, WalletProposed
 from cluster.errors import one_line
@@ -59,7 +60,7 @@ def print_others(output: Output, blocks: Iterable[str]) -> None:
 def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, expires_at_ms: int) -> str:
     """Return the short form of a request that waits for others."""
     still = still_text(approvals.still) if approvals and approvals.still else ""
-    rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {date_of(expires_at_ms)}"]
+    rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  still needed: {still}"] if still else []
     short = request_id[:16]
     return "\n".join([*rows, f"  `assent explain {short}` shows it, and `assent refuse {short}` rejects it"])
@@ -80,7 +81,9 @@ def entry_text(
     if isinstance(matter, RequestShown | WalletProposed) and approves_requests:
         rows.append(to_answer(matter.id, matter.expires_at_ms))
     elif isinstance(matter, RequestShown | WalletProposed):
-        rows.append(f"  to answer: `assent offline sign` with its bundle, by {date_of(matter.expires_at_ms)}")
+        rows.append(
+            f"  to answer: `assent offline sign` with its bundle, by {local_date(matter.expires_at_ms)}"
+        )
     return "\n".join(rows)
 
 

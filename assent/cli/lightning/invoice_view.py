@@ -7,9 +7,10 @@ from datetime import UTC, datetime
 
 from assent._client.channels.invoices.invoices import OwnInvoice
 from assent._client.lightning.invoices import InvoiceInfo
-from assent._client.payments.wording import date_of, msats
+from assent._client.payments.wording import msats
 from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
@@ -33,12 +34,12 @@ def own_invoice_text(output: Output, invoice: OwnInvoice) -> str:
     """Return everything about one of our invoices, one fact on each line."""
     is_overpaid = invoice.received_msat > invoice.amount_msat
     facts = {
-        "status": f"paid on {date_of(invoice.paid_ms)}" if invoice.paid_ms else invoice.status,
+        "status": f"paid on {local_date(invoice.paid_ms)}" if invoice.paid_ms else invoice.status,
         "amount": output.amounts(msats(invoice.amount_msat)),
         "received": f"{output.amounts(msats(invoice.received_msat))}, says the host" if is_overpaid else "",
         "note": _quoted(invoice.note),
         "key": _quoted(invoice.key),
-        "expires": "" if invoice.paid_ms else date_of(invoice.expires_ms),
+        "expires": "" if invoice.paid_ms else local_date(invoice.expires_ms),
         "hash": invoice.payment_hash,
         "receipt": invoice.preimage,
         "invoice": invoice.invoice,
@@ -51,7 +52,7 @@ def own_invoices_text(output: Output, invoices: Sequence[OwnInvoice]) -> str:
     if not invoices:
         return "no invoices yet"
     return table(
-        ["TIME", *(date_of(invoice.created_ms) for invoice in invoices)],
+        ["TIME", *(local_date(invoice.created_ms) for invoice in invoices)],
         ["ID", *(invoice.payment_hash[:12] for invoice in invoices)],
         ["STATUS", *(invoice.status for invoice in invoices)],
         ["AMOUNT", *(output.amounts(msats(invoice.amount_msat)) for invoice in invoices)],

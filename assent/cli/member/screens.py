@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from assent._client.members.news import older_releases, unacknowledged_names
-from assent._device.dates import local_date
 from assent.cli.output import Output
 from assent.events import Level
-from cluster.admin.end_replies import end_lines
+from cluster.admin.end_words import end_lines
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.resharing_advice import for_hold
 from cluster.admin.resharing_replies import ResharingShown
@@ -113,7 +112,7 @@ def _progress(change: MemberChange) -> Iterator[str]:
     yield from (f"waits for {what}" for what in change.waits_for)
     if change.delay is not None and change.delay.wait_ms:
         yield from _delay_rows(change.delay)
-    yield from () if change.end is None else end_lines(change.end, local_date)
+    yield from () if change.end is None else end_lines(change.end)
 
 
 def _delay_rows(delay: MemberDelay) -> Iterator[str]:

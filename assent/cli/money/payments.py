@@ -10,7 +10,7 @@ from assent._client import holdings
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import date_of, msats
+from assent._client.payments.wording import msats
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import NodeVerdict
@@ -22,6 +22,7 @@ from assent.cli.money.options import is_relayed, wallet_option
 from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from assent.events import Level
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.process.config import read_config
 from cluster.protocol.messages.kinds import Decision
@@ -119,7 +120,7 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
     if not listed:
         return "no payments yet"
     return table(
-        ["TIME", *(date_of(payment.created_ms) for payment in listed)],
+        ["TIME", *(local_date(payment.created_ms) for payment in listed)],
         ["ID", *(payment.id[:12] for payment in listed)],
         ["STATUS", *map(_status, listed)],
         ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
@@ -138,7 +139,7 @@ def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = Fal
     if payment.status in OPEN and payment.status is not Status.BROADCAST:
         where = " on the first device, or the one that started it," if is_relayed else ""
         cancel = f"`assent cancel {payment.id[:12]}`{where} stops it earlier"
-        lines.append(("expires", f"{date_of(payment.deadline_ms)}; {cancel}"))
+        lines.append(("expires", f"{local_date(payment.deadline_ms)}; {cancel}"))
     return "\n".join(f"{name + ':':<10}{text}" for name, text in lines)
 
 
@@ -172,7 +173,7 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         swap = {"swap": payment.invoice.swap, "receipt": payment.invoice.preimage}
         yield from ((name, text) for name, text in swap.items() if text)
     origin = one_line(payment.device) or _ORIGINS.get(payment.front_end or payment.origin, payment.origin)
-    yield "started", f"{date_of(payment.created_ms)}, from {origin}"
+    yield "started", f"{local_date(payment.created_ms)}, from {origin}"
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
     yield from (
         ("approver" if verdict.approver else "node", f"{verdict.node}: {_verdict(verdict)}")

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from assent._device.dates import local_date
 from assent._device.members.reviewing import Review
 from assent.cli.member.screens import show_review
 from assent.cli.output import Output, words_table
 from assent.events import Level
-from cluster.admin.end_replies import end_lines
+from cluster.admin.end_words import end_lines
 from cluster.admin.member_replies import MemberChange, MemberDelay
 from cluster.admin.member_reviews import ChangeReview
 from cluster.errors import one_line
@@ -31,7 +30,7 @@ def show_change(output: Output, change: MemberChange, review: ChangeReview) -> N
         return
     for row in () if change.delay is None else _delay_rows(change.delay, review):
         output.talk(f"  {row}")
-    for row in () if change.end is None else end_lines(change.end, local_date):
+    for row in () if change.end is None else end_lines(change.end):
         output.talk(f"  {row}")
     show_review(output, Review(change.lines, review.wallets, (), review.nodes))
     if review.harm:

@@ -7,12 +7,11 @@ from pathlib import Path
 
 import click
 
-from assent._client.signing.events import date_of
-from assent._device.dates import local_date
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
-from cluster.admin.end_replies import end_lines
+from cluster.admin.dates import local_date
+from cluster.admin.end_words import end_lines
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
 from cluster.protocol.requests.destinations_shown import destination_lines
@@ -59,10 +58,10 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
-        rows += [f"  {line}" for line in (end_lines(change.end, local_date) if change.end else ())]
+        rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
     elif change.earliest_ms is not None:
         rows += [f"  it needs the consent of {' and '.join(change.needs)}"] if change.needs else []
-        rows.append(f"  it takes effect on {date_of(change.earliest_ms)} at the earliest")
+        rows.append(f"  it takes effect on {local_date(change.earliest_ms)} at the earliest")
     return "\n".join([*rows, *(_answer_rows(change) if with_advice else ())])
 
 
@@ -73,5 +72,5 @@ def _answer_rows(change: ChangeShown) -> Iterator[str]:
         options = "".join(f" --payee-file {file.name}" for file in files)
         yield f"  to answer: `assent approve {short}{options}` or `assent refuse {short}`"
     elif "cancel" in can:
-        when = "" if change.earliest_ms is None else f", by {date_of(change.earliest_ms)}"
+        when = "" if change.earliest_ms is None else f", by {local_date(change.earliest_ms)}"
         yield f"  to stop it: `assent refuse {short}`{when}"

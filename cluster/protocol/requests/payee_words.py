@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
 
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.roster.roster import Roster
+from policy.profile.wording import utc_date
 
 OWN_CHANGE = "own-change"
 """The code of a receipt if the proposal waits for the end of the owner's own policy change."""
@@ -131,7 +131,7 @@ def _end(report: PayeeReport, roster: Roster) -> str:
 
 def date(at_ms: int) -> str:
     """Format a time in UTC, rounded up to the minute."""
-    return f"{datetime.fromtimestamp(-(-at_ms // 60_000) * 60, UTC):%Y-%m-%d %H:%M} UTC"
+    return utc_date(at_ms + 59_999)
 
 
 def _listed(names: list[str], word: str = "and") -> str:

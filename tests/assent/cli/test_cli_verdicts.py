@@ -7,12 +7,13 @@ from msgspec.structs import replace
 from worlds.world import World
 
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.events import ApprovalAwaited, NodesAwaited, date_of
+from assent._client.signing.events import ApprovalAwaited, NodesAwaited
 from assent._client.signing.phones import known_phones
 from assent._client.signing.verdicts import Verdicts, report_news
 from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
 from assent.events import Level
+from cluster.admin.dates import local_date
 from cluster.admin.request_details import _approvals
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
@@ -221,7 +222,7 @@ def test_a_wait_counts_the_missing_approvals(world: World, asked: SigningView) -
     keys = [world.seats[name].identity.public for name in world.node_names]
     view.nodes = {key: node(ASK) for key in keys}
     shown = [event.describe() for event in verdicts.events(view)]
-    by = f"still needed by {date_of(asked.asked.expires_at_ms)}:"
+    by = f"still needed by {local_date(asked.asked.expires_at_ms)}:"
     assert f"{by} the owners of 2 of node0, node1 and node2 must approve" in shown
     assert "only if `assent approve` asks" in shown[-1]
     short_id = asked.subject.request_id.hex()[:16]

@@ -9,10 +9,10 @@ from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, NodeWorld
 from worlds.older_release import run_older
 
-from assent._device.dates import local_date
 from assent.cli.member.screens import change_text
 from assent.cli.policy.shown import change_shown
-from cluster.admin.end_replies import Act, ChangeEnd, end_lines
+from cluster.admin.end_replies import Act, ChangeEnd
+from cluster.admin.end_words import end_date, end_lines
 from cluster.admin.member_ends import is_needed
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.member_verbs import members_at
@@ -105,7 +105,7 @@ def test_a_spare_that_must_sign_gets_the_act_and_then_the_true_date() -> None:
     end = end_everywhere(world, "node0", "node2")
     assert end.acts == (Act("keep-on", "node2"),)
     assert end.until_ms - world.now.wall_ms == pytest.approx(DAY_MS, abs=HOUR_MS)
-    assert f"waits until {local_date(end.until_ms)}" in "\n".join(end_lines(end, local_date))
+    assert f"waits until {end_date(end.until_ms)}" in "\n".join(end_lines(end))
     happens_at(world, change_id, end.until_ms)
 
 
@@ -236,7 +236,7 @@ def test_a_policy_change_shows_the_date_of_its_own_node(has_spare: bool) -> None
     world.answer("node0", PolicyProposed(OPEN.replace("48h", "24h")))
     [change] = own_changes(world)
     assert change.end.acts == (Act("keep-on" if has_spare else "be-on", "node0"),)
-    assert f"waits until {local_date(world.now.wall_ms + 2 * DAY_MS)}" in change_shown(change)
+    assert f"waits until {end_date(world.now.wall_ms + 2 * DAY_MS)}" in change_shown(change)
     world.wait(HOUR_MS)
     world.stop("node0")
     world.wait(DAY_MS)
@@ -260,7 +260,7 @@ def test_a_policy_change_that_lacks_a_consent_has_no_date() -> None:
 
 
 def test_the_page_has_words_for_every_act() -> None:
-    from cluster.admin.end_replies import _WORDS
+    from cluster.admin.end_words import _WORDS
 
     texts = (Path(__file__).parents[3] / "phone/page/texts/en/members.mjs").read_text()
     assert all(f'"end.{act}":' in texts for act in _WORDS)

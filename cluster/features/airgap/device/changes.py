@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
-from cluster.admin.end_replies import end_lines
+from cluster.admin.end_words import end_lines
 from cluster.admin.policy_ends import policy_end
 from cluster.errors import ConfigError
 from cluster.features.airgap.device.owner import Owner
@@ -38,7 +38,7 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
             missing.append(f"{remaining(standing.wait_ms)} of its cooldown")
         if missing:
             owner.tell(f"{_name(pending.terms.id)} waits for {' and '.join(missing)}")
-            for line in end_lines(policy_end(run.node, pending, standing, run.now.wall_ms)):
+            for line in end_lines(policy_end(run.node, pending, standing, run.now.wall_ms), in_utc=True):
                 owner.tell(f"  {line}")
         else:
             _warn_of_silent_nodes(run, pending, owner)

@@ -8,11 +8,12 @@ from worlds.spends import STRANGER, payment
 from worlds.started import StartedWorld
 
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.events import NodeDelays, date_of
+from assent._client.signing.events import NodeDelays
 from assent._client.signing.verdict_words import decided
 from assent._client.signing.verdicts import Verdicts, awaited_text
 from assent.cli.request_rows import approval_rows, status_rows
 from assent.events import Level
+from cluster.admin.dates import local_date
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
 from cluster.admin.request_shown import request_shown
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
@@ -77,7 +78,7 @@ def test_one_treasurer_of_the_ready_company_is_sent_to_another_and_not_to_the_sp
     shown = "\n".join(event.describe() for event in events if event.level is not Level.DETAIL)
     error = outcome_error(view, verdicts, "", heard=True)
     for text in (shown, str(error)):
-        assert f"still needed by {date_of(view.asked.expires_at_ms)}: {expected}" in text
+        assert f"still needed by {local_date(view.asked.expires_at_ms)}: {expected}" in text
         assert "spare" not in text and "owner" not in text
     assert error.code == "awaiting-approval"
     assert awaited_text(verdicts.answers()) == expected

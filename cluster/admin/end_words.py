@@ -1,0 +1,53 @@
+"""Words the end of a change that waits, for a terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.admin.dates import local_date
+from cluster.admin.end_replies import Act, ChangeEnd
+from policy.profile.wording import duration, utc_date
+
+_HOUR_MS = 3_600_000
+
+_WORDS = {
+    "approve": "approve on {who}",
+    "approve-and-run": "approve on {who}, and keep it on for {wait}",
+    "approve-twice": "approve on {who}, and once more after {wait}",
+    "approve-unseen": "approve on {who}, and keep it on for its delay, which is {wait} at the other nodes; "
+    "on a phone or an air-gapped signer, approve once more after that instead",
+    "approve-again": "approve once more on {who}, now that its delay has passed",
+    "approve-then": "approve once more on {who} then",
+    "approve-later": "approve once more on {who}, {wait} after another node has heard of the change",
+    "run": "keep {who} on for {wait} more",
+    "switch-on": "switch {who} on",
+    "switch-on-and-run": "switch {who} on, and keep it on for {wait}",
+    "keep-on": "keep {who} on until then, because only its running time counts",
+    "be-on": "have {who} on then; it may be off meanwhile, if the other nodes confirm its clock afterwards",
+    "stay-on": "keep {who} on until then, or approve there; otherwise the delay is the long one",
+    "ask": "look on {who} for its date, which releases before 0.14 do not report",
+    "receive": "have {who} on once the change is signed, so that it receives its new share",
+    "consent": "get the missing approval ({who})",
+    "too-few": "recover a lost node or end a suspension, because too few nodes can sign this",
+}
+
+
+def end_lines(end: ChangeEnd, *, in_utc: bool = False) -> Iterator[str]:
+    """Yield the date, or that there is none, and then what must be done."""
+    yield "no date yet" if end.until_ms is None else f"waits until {end_date(end.until_ms, in_utc=in_utc)}"
+    yield from (f"to do: {_worded(act)}" for act in end.acts)
+    if end.sooner_ms is not None:
+        sooner = end_date(end.sooner_ms, in_utc=in_utc)
+        yield f"to wait only until {sooner}: {', and '.join(map(_worded, end.sooner_if))}"
+
+
+def end_date(wall_ms: int, *, in_utc: bool = False) -> str:
+    """Format the end of a wait to the nearest minute, with its time zone."""
+    nearest_ms = wall_ms + 30_000
+    return utc_date(nearest_ms) if in_utc else local_date(nearest_ms, with_zone=True)
+
+
+def _worded(act: Act) -> str:
+    step_ms = _HOUR_MS if act.wait_ms > _HOUR_MS else 60_000
+    wait = duration(-(-act.wait_ms // step_ms) * step_ms)
+    return _WORDS.get(act.do, "upgrade Assent to see what {who} needs").format(who=act.who, wait=wait)
