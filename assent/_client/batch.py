@@ -64,14 +64,25 @@ def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], 
     except TableError as error:
         raise UsageError(f"{path}: {error}", code="invalid-batch") from None
     reader = _BatchReader(path, table, network)
-    for row in rows:
-        reader.read(row)
+    for at, row in enumerate(rows):
+        try:
+            reader.read(row)
+        except UsageError as error:
+            if lines := [str(later.line) for later in rows[at + 1 :] if reader.is_bad(later)]:
+                error.args = (f"{error}; {_further(lines)}",)
+            raise
     if not reader.entries:
         raise UsageError(
             f"{path}: has no payees; write the columns address and amount, and one row for each payee",
             code="invalid-batch",
         )
     return reader.entries, [*reader.warnings, *_number_sign_warnings(path, rows)]
+
+
+def _further(lines: list[str]) -> str:
+    if len(lines) == 1:
+        return f"1 further row is bad, on line {lines[0]}"
+    return f"{len(lines):,} further rows are bad, on lines {', '.join(lines[:5])}{' and more' if lines[5:] else ''}"
 
 
 def _number_sign_warnings(path: str, rows: list[Row]) -> list[str]:
@@ -166,6 +177,15 @@ class _BatchReader:
             self._check_not_repeated(row)
         else:
             self.warnings.append(f"{self._where(row)} has no address and no amount, so it is left out")
+
+    def is_bad(self, row: Row) -> bool:
+        """Read a row below a bad one. A total, or a fault of the header, is not its own fault."""
+        try:
+            self.read(row)
+        except UsageError as error:
+            is_own = str(error).startswith((f"{self._where(row)}:", f"{self._where(row)} "))
+            return is_own and error.code != "total-differs"
+        return False
 
     def _where(self, row: Row) -> str:
         return f"{self.path}, line {row.line}"

@@ -228,3 +228,13 @@ def test_row_25_fewer_long_addresses_fit_a_standard_transaction(saved):
     vsize, _ = signed_size(read(saved(payroll(2_322, b"\x00\x20"))).payees)
     assert 100_000 - 43 < vsize <= 100_000
     assert "at most 2,322" in refusal(saved(payroll(2_323, b"\x00\x20")), "batch-too-large")
+
+
+def test_the_first_bad_row_says_how_many_further_rows_are_bad(saved):
+    text = "address,amount\n@A,lots\n@B,1 btc\nnowhere,1 btc\n@A,2 bct\ntotal,9 btc\n"
+    with pytest.raises(UsageError, match=r"line 2: .*; 2 further rows are bad, on lines 4, 5$"):
+        read(saved(text))
+    for alone in ("address,amount\n@A,lots\n@B,1 btc\n", "address,cost\n@A,1 btc\n@B,1 btc\n"):
+        with pytest.raises(UsageError) as raised:
+            read(saved(alone))
+        assert "further" not in str(raised.value)
