@@ -119,14 +119,14 @@ def check_approval(reply: DecisionResult, *, number_option: str = "--number") ->
             "this wallet proposal has already ended; propose the wallet again", code="proposal-ended"
         )
     if isinstance(matter, RequestShown) and matter.decision != "approve":
-        raise not_yet_approved(matter.decision, matter.codes, number_option)
+        raise not_yet_approved(matter.decision, matter.codes, number_option, matter.id)
 
 
 def not_yet_approved(
-    decision: str, tags: Sequence[str], number_option: str = "--number"
+    decision: str, tags: Sequence[str], number_option: str = "--number", request_id: str = "ID"
 ) -> Refused | Waiting:
     """Return the error for when a node has stored its owner's approval, but its policy still does not let it sign."""
     steps = (_ADVICE[tag].format(number=number_option) for tag in tags if tag in _ADVICE)
-    advice = "".join(f"; {step}" for step in steps) or "; `assent explain ID` shows why"
+    advice = "".join(f"; {step}" for step in steps) or f"; `assent explain {request_id[:16]}` shows why"
     text = f"your approval is stored, but this node's verdict is still {decision} ({', '.join(tags)}){advice}"
     return (Refused if decision == "refuse" else Waiting)(text, code="approval-not-enough")

@@ -32,7 +32,10 @@ def explain_fault(datadir: DataDir, config: Config, fault: ChainFault) -> str:
     if config.role == "node" and config.network == "regtest" and not config.chain:
         from assent._client.client_device import client_device
 
-        return f"this device has none; use the wallet on {client_device(datadir)}, or run `assent chain use URL` here"
+        return (
+            f"this device has no chain backend; use the wallet on {client_device(datadir)}, "
+            "or run `assent chain use URL` here"
+        )
     if config.network == "regtest" and len(config.chain) == 1 and isinstance(config.chain[0], NodeBackend):
         return f"{fault}; for the chain of `assent regtest`, write tcp://{config.chain[0].where}"
     return str(fault)

@@ -279,7 +279,7 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
     else:
         output.talk("the wallet has not arrived yet; this device will receive it with the first request")
     if wallet.backup is None:
-        output.talk("This device approves or rejects payments: `assent requests` lists them.")
+        output.talk("This device approves or rejects payments and changes: `assent pending` lists them.")
     else:
         facts["backup"] = str(wallet.backup)
         output.talk(

@@ -205,7 +205,8 @@ def test_a_wait_names_who_must_run_which_command(world: World, asked: SigningVie
 def test_an_approval_that_is_not_enough_says_what_is_missing() -> None:
     assert "again with --number" in str(not_yet_approved("ask", [ASK_NUMBER]))
     assert "`assent status` names" in str(not_yet_approved("wait", [UNPROVEN]))
-    refused = not_yet_approved("refuse", ["policy-frozen"])
+    refused = not_yet_approved("refuse", ["policy-frozen"], request_id="ab" * 32)
+    assert f"`assent explain {'ab' * 8}`" in str(refused)
     assert (refused.exit_code, refused.code) == (4, "approval-not-enough")
     assert "refuse (policy-frozen)" in str(refused)
 
