@@ -61,6 +61,7 @@ class MemberChange(Struct, frozen=True):
         delay: None unless this device is a running node, because each node counts its own delay.
         nodes: None unless this is a change of nodes.
         end: when enough nodes will have signed, or who must act first. It is None once they have.
+        may_be_spares: the nodes without a receipt that the delay waits for, if enough others can sign.
     """
 
     id: str
@@ -83,6 +84,7 @@ class MemberChange(Struct, frozen=True):
     delay: MemberDelay | None
     nodes: NodeChange | None = None
     end: ChangeEnd | None = None
+    may_be_spares: tuple[str, ...] = ()
 
 
 class MembersShown(Struct, frozen=True):

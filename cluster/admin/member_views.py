@@ -197,7 +197,19 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
         delay=delay,
         nodes=node_change(board, edits),
         end=_end(change, board, node, wall_ms) if wall_ms else None,
+        may_be_spares=_may_be_spares(change, board, {*answers, *signed}),
     )
+
+
+def _may_be_spares(change: Change, board: Board, heard: Collection[bytes]) -> tuple[str, ...]:
+    from cluster.admin.member_ends import is_needed  # imported late, like `node_change`
+
+    edits = change.body.edits
+    known = {*heard, *edits.spares, *edits.removed, board.me}
+    away = [node.identity for node in board.roster.nodes if node.identity not in known]
+    if not away or board.linked(change.id) or is_needed(board, edits, (*edits.spares, *away)):
+        return ()
+    return _names(board, away)
 
 
 def _end(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> ChangeEnd | None:

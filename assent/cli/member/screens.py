@@ -91,11 +91,24 @@ def change_text(change: MemberChange, *, with_advice: bool = True, with_limit: b
     rows = [f"change of members {change.id[:16]}, proposed by {change.proposer}"]
     rows += [f"  {one_line(line)}" for line in change.lines]
     rows += [f"  {row}" for row in _progress(change)]
+    if change.own and change.may_be_spares:
+        rows.append(f"  {_spare_advice(change)}")
     if change.needs_answer and with_advice:
         rows.append(f"  to answer: `assent member approve {change.id[:16]}` or `assent member refuse`")
     if change.nodes is not None and with_limit:
         rows.append(f"  {change.nodes.limit}")
     return "\n".join(rows)
+
+
+def _spare_advice(change: MemberChange) -> str:
+    away, options = (
+        change.may_be_spares,
+        " ".join(f"--spare {name}" for name in (*change.spares, *change.may_be_spares)),
+    )
+    return (
+        f"the delay is long while {' or '.join(away)} is off; for a spare that is off on purpose, withdraw this with "
+        f"`assent member refuse {change.id[:16]}`, and propose it again with `{options}`"
+    )
 
 
 def _progress(change: MemberChange) -> Iterator[str]:
