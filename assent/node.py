@@ -243,6 +243,10 @@ class Node(Process):
         """Return the name of each address that t of a wallet's nodes have added by a proposal."""
         return self._call(GetPayeeNames(wallet)).names
 
+    def why_unnamed(self, name: str, wallet: str = "") -> str:
+        """Say why the proposed payee with this name cannot be paid by it, or return "" if none was proposed."""
+        return self._call(GetPayeeNames(wallet, name)).why_not
+
     def propose_payee(
         self, addresses: Sequence[str], name: str, signer: Signer, *, wallet: str = ""
     ) -> PayeeProposed:

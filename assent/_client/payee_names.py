@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from assent._client.session import ClientSession
 from assent.node import Node
+from cluster.admin.late_replies import why_unnamed
 from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.labels import Labels
@@ -25,13 +26,17 @@ __all__ = ["check_names", "learn_from_cluster", "learn_from_own_node", "with_lea
 
 T = TypeVar("T")
 
+WhyNot = Callable[[str], str]
+"""Says why the proposal of a payee with some name cannot be paid by it. It returns "" if there is none."""
+
 _LOOK_S = 10.0
 
 
 def with_learned_names(
-    read: Callable[[], T], typed: Sequence[str], labels: Labels, *sources: Callable[[], None]
+    read: Callable[[], T], typed: Sequence[str], labels: Labels, *sources: Callable[[], WhyNot | None]
 ) -> T:
     """Return `read()`. While a name in `typed` is no payee's, learn from the next source, and read again."""
+    reasons: list[WhyNot | None] = []
     for learn in sources:
         try:
             found = read()
@@ -42,8 +47,15 @@ def with_learned_names(
             if not is_about_name or not any(_is_unknown_name(text, labels) for text in typed):
                 raise
         with suppress(PeerError, UsageError):  # no coordinator, or no passphrase; the name's error says more
-            learn()
-    return read()
+            reasons.insert(0, learn())
+    try:
+        return read()
+    except UsageError as error:
+        unknown = [text for text in typed if _is_unknown_name(text, labels)]
+        said = (why_not(text) for text in unknown for why_not in reasons if why_not)
+        if error.code == "unknown-payee" and (reason := next(filter(None, said), "")):
+            raise UsageError(reason, code="unknown-payee") from None
+        raise
 
 
 def _is_unknown_name(text: str, labels: Labels) -> bool:
@@ -54,10 +66,11 @@ def _is_unknown_name(text: str, labels: Labels) -> bool:
     return bool(text) and all(map(labels.is_own, labels.addresses_named(text)))
 
 
-def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> None:
+def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> WhyNot:
     """Label the payees that the node on this device knows, if one runs. That needs no passphrase."""
     with suppress(ClusterError):
         _store(_names_at_own_node(datadir, charter), labels)
+    return lambda name: _why_not_at_own_node(datadir, charter, name)
 
 
 def check_names(datadir: DataDir, charter: Charter, labels: Labels, typed: Sequence[str]) -> None:
@@ -76,21 +89,31 @@ def check_names(datadir: DataDir, charter: Charter, labels: Labels, typed: Seque
             )
 
 
-def _names_at_own_node(datadir: DataDir, charter: Charter) -> Mapping[str, str]:
+def _own_node(datadir: DataDir) -> Node:
     device = DataDir(datadir.root.parent, datadir.network)
+    return Node(device if device.beside("client").path == datadir.path else datadir)
+
+
+def _names_at_own_node(datadir: DataDir, charter: Charter) -> Mapping[str, str]:
     with suppress(ClusterError):
-        node = Node(device if device.beside("client").path == datadir.path else datadir)
-        return node.payee_names(charter.name)
+        return _own_node(datadir).payee_names(charter.name)
     return {}
 
 
-def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> None:
+def _why_not_at_own_node(datadir: DataDir, charter: Charter, name: str) -> str:
+    with suppress(ClusterError):
+        return _own_node(datadir).why_unnamed(name, charter.name)
+    return ""
+
+
+def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> WhyNot:
     """Fetch the proposals from a coordinator, and label their payees. Raise PeerError if none can be reached."""
     with client.line() as connection:
         device = connection.client
         connection.send(device.refresh_payees(now(), os.urandom(32)))
         connection.wait(lambda: device.payees.is_loaded(device.coordinator), _LOOK_S)
     _store(device.payees.book.added_names(charter), labels)
+    return lambda name: why_unnamed(device.payees.book, name, charter, device.roster, now().wall_ms)
 
 
 def _store(names: Mapping[str, str], labels: Labels) -> None:

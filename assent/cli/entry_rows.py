@@ -2,17 +2,35 @@
 
 from __future__ import annotations
 
+import time
+
 from cluster.admin.dates import local_date
+from cluster.admin.late_replies import in_force_at
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import one_line
 
-__all__ = ["payee_entry", "payee_text", "to_answer"]
+__all__ = ["payee_entry", "payee_text", "is_ahead", "to_answer", "to_stop"]
 
 
 def to_answer(entry_id: str, until_ms: int | None = None) -> str:
     """Return the line that says how to answer an entry, and by when."""
     when = "" if until_ms is None else f", by {local_date(until_ms)}"
     return f"  to answer: `assent approve {entry_id[:16]}` or `assent refuse {entry_id[:16]}`{when}"
+
+
+def is_ahead(at_ms: int) -> bool:
+    """Return True if a time is more than a minute away, so that the reader can still act before it."""
+    return at_ms > time.time() * 1000 + 60_000
+
+
+def to_stop(entry_id: str, earliest_ms: int | None) -> str:
+    """Return the line that says how to stop a proposal that cannot take effect before `earliest_ms`."""
+    how = f"  to stop it: `assent refuse {entry_id[:16]}`"
+    if earliest_ms is None:
+        return how
+    if is_ahead(earliest_ms):
+        return f"{how}, by {local_date(earliest_ms)}"
+    return f"{how}, now, since it takes effect as soon as no consent is missing"
 
 
 def payee_text(payee: PayeeProposed) -> str:
@@ -22,10 +40,14 @@ def payee_text(payee: PayeeProposed) -> str:
 
 def payee_entry(payee: PayeeProposed) -> str:
     """Return a proposed payee, with what the reader can do about it."""
-    rows, short = [payee_text(payee)], payee.id[:16]
+    rows = [payee_text(payee)]
+    if late := in_force_at(payee):
+        rows.append(f"  it is too late to stop it at {', '.join(late)}")
     if payee.is_asked:
         rows.append(to_answer(payee.id, payee.expires_at_ms))
     elif "cancel" in payee.can:
-        when = "" if payee.takes_effect_at_ms is None else f", by {local_date(payee.takes_effect_at_ms)}"
-        rows.append(f"  to stop it: `assent refuse {short}`{when}")
+        dues = (
+            it.takes_effect_at_ms for it in payee.nodes if it.takes_effect_at_ms and it.state == "pending"
+        )
+        rows.append(to_stop(payee.id, min(dues, default=None)))
     return "\n".join(rows)

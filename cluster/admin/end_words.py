@@ -42,9 +42,8 @@ def end_lines(end: ChangeEnd, *, in_utc: bool = False) -> Iterator[str]:
 
 
 def end_date(wall_ms: int, *, in_utc: bool = False) -> str:
-    """Format the end of a wait to the nearest minute, with its time zone."""
-    nearest_ms = wall_ms + 30_000
-    return utc_date(nearest_ms) if in_utc else local_date(nearest_ms, with_zone=True)
+    """Format the end of a wait with its time zone."""
+    return utc_date(wall_ms) if in_utc else local_date(wall_ms, with_zone=True)
 
 
 def _worded(act: Act) -> str:

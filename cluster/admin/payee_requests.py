@@ -18,9 +18,13 @@ class PayeeList(Struct, frozen=True):
 
 
 class PayeeNames(Struct, frozen=True):
-    """The name of each address that enough of a wallet's nodes have added by a proposal."""
+    """The name of each address that enough of a wallet's nodes have added by a proposal.
+
+    `why_not` says why the proposal with the name that was asked about cannot be paid by it, if there is one.
+    """
 
     names: dict[str, str]
+    why_not: str = ""
 
 
 class ListPayees(Request[PayeeList], frozen=True, tag="payees"):
@@ -28,9 +32,10 @@ class ListPayees(Request[PayeeList], frozen=True, tag="payees"):
 
 
 class GetPayeeNames(Request[PayeeNames], frozen=True, tag="payee-names"):
-    """Get the names of a wallet's added payees."""
+    """Get the names of a wallet's added payees. `about` is a name that was not among them."""
 
     wallet: Text
+    about: Text = ""
 
 
 class ProposePayee(Request[PayeeProposed], frozen=True, tag="propose-payee"):

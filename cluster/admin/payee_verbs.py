@@ -29,7 +29,7 @@ def _load(node: Node) -> PayeeGate:
 def _load_handler(node: Node) -> PayeeHandler:
     with node.parts.guard():
         # Imported late, and all together: whatever shows a proposal is loaded before the node stores one.
-        import cluster.admin.payee_views  # noqa: F401
+        import cluster.admin.late_replies  # noqa: F401
         from cluster.io.settings.payees import with_payee
         from cluster.signer.node.payee_rule import Surroundings
         from cluster.signer.node.payees import PayeeHandler
@@ -74,7 +74,14 @@ def _propose(node: Node, request: ProposePayee, now: Now, entropy: bytes) -> Res
 
 def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
     handler, charter = node.policies.payees, called(request.wallet, node.keygen.wallets.values()).charter
-    return PayeeNames({} if handler is None else handler.sync.book.added_names(charter))
+    if handler is None:
+        return PayeeNames({})
+    from cluster.admin.late_replies import why_unnamed  # loaded with the handler
+
+    book = handler.sync.book
+    return PayeeNames(
+        book.added_names(charter), why_unnamed(book, request.about, charter, node.roster, now.wall_ms)
+    )
 
 
 def _verbs(node: Node) -> list[Verb]:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from cluster.admin.dates import local_date
 from cluster.admin.pending import PayeeAtNode, PayeeProposed
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import NO_WALLET
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from cluster.devices.person import Person
     from cluster.signer.node.node import Node
 
-__all__ = ["is_open", "payee_at_approver", "shown_at_approver", "shown_at_node"]
+__all__ = ["is_open", "payee_at_approver", "payee_shown", "shown_at_approver", "shown_at_node"]
 
 MAX_SHOWN = 48
 """The most proposals in a node's reply. Those that wait for its owner come first."""
@@ -39,11 +40,11 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
         found = list({it.id: it for it in (*asked, *handler.pending())}.values())
     return [
         replace(
-            _shown(dossier, node.roster, handler.wallet_name(dossier), wall_ms),
+            payee_shown(dossier, node.roster, handler.wallet_name(dossier), wall_ms),
             state=handler.state_of(dossier),
             can=handler.rights(dossier, wall_ms),
             is_asked=handler.is_asked(dossier, wall_ms),
-            lines=handler.lines(dossier, wall_ms),
+            lines=handler.lines(dossier, wall_ms, local_date),
         )
         for dossier in found[:MAX_SHOWN]
     ]
@@ -61,11 +62,12 @@ def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeePr
     name = dossier.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
     can = person.payees.rights(dossier, roster, wall_ms)
     is_asked = "consent" in can and (not dossier.reports or dossier.awaits(person.payees.me, roster, wall_ms))
-    shown = _shown(dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms)
+    shown = payee_shown(dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms)
     return replace(shown, can=can, is_asked=is_asked)
 
 
-def _shown(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -> PayeeProposed:
+def payee_shown(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -> PayeeProposed:
+    """Summarize one proposal, without what a device may do about it."""
     nodes = []
     for node in roster.nodes:
         report = dossier.reports.get(node.identity)
@@ -87,5 +89,5 @@ def _shown(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -
         nodes=nodes,
         can=[],
         is_asked=False,
-        lines=describe_payee(dossier, roster, wallet, wall_ms),
+        lines=describe_payee(dossier, roster, wallet, wall_ms, local_date),
     )

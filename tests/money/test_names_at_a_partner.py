@@ -40,3 +40,18 @@ def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_lab
         assert OTHER in partner.said + str(error)
         partner("label", ACME, "")
         assert OTHER in str(pay("--key", "next")["payment"])
+
+
+def test_paying_a_name_too_early_names_its_proposal(tmp_path, monkeypatch, capsys):
+    home = a_home(tmp_path, policy=GROWING.replace("1s,", "48h,"))
+    pocket = Pocket(home, monkeypatch, capsys)
+    pocket.earn(100_000)
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
+    with home.running():
+        partner = Partner(pocket, monkeypatch)
+        payee_id = Proposing.propose_payee(home.world, "node0", ACME, "acme")
+        error = partner("pay", "Acme", "5_000sat", fails=2)["error"]
+        assert error["code"] == "unknown-payee"
+        assert f"{payee_id.hex()[:16]} still waits for" in partner.said + str(error)
+        error = partner("pay", "nobody", "5_000sat", fails=2)["error"]
+        assert "not an address or a known label" in partner.said + str(error)

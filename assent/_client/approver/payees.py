@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from assent._client.approver.approver import LOOK_S
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from cluster.admin.facts import called
+from cluster.admin.late_replies import check_refusal, require_open
 from cluster.admin.payee_views import payee_at_approver, shown_at_approver
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import PeerError, StateError, Waiting
@@ -19,7 +20,7 @@ from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import Dossier
 
-__all__ = ["find_payees", "list_payees", "propose_payee", "reply_to_payee"]
+__all__ = ["find_payees", "list_payees", "propose_payee", "reply_to_payee", "require_say"]
 
 RECEIPT_S = 10.0
 """Seconds to wait for the first node to confirm a proposal or a reply."""
@@ -50,6 +51,16 @@ def find_payees(connection: PersonConnection, prefix: str) -> list[PayeeProposed
     return [payee_at_approver(person, dossier, now().wall_ms) for dossier in found]
 
 
+def require_say(connection: PersonConnection, payee: PayeeProposed, *, consent: bool) -> None:
+    """Raise StateError if a proposal has ended, or wants no consent from this approver. Call it before asking."""
+    require_open(payee, consent=consent)
+    if consent and "consent" not in payee.can and connection.person.name not in payee.consents:
+        raise StateError(
+            f"the payee {payee.id[:16]} takes no consent from you, so no reply was sent",
+            code="reply-not-allowed",
+        )
+
+
 def reply_to_payee(connection: PersonConnection, payee_id: str, *, consent: bool) -> PayeeProposed:
     """Consent to a proposal that was listed or found, or cancel it, and wait briefly for the nodes' receipts.
 
@@ -69,7 +80,10 @@ def reply_to_payee(connection: PersonConnection, payee_id: str, *, consent: bool
             "(`assent run` there), unless you are suspended there; run this command again to check",
             code="reply-undelivered",
         )
-    return payee_at_approver(person, dossier, now().wall_ms)
+    payee = payee_at_approver(person, dossier, now().wall_ms)
+    if not consent:
+        check_refusal(payee)
+    return payee
 
 
 def propose_payee(

@@ -11,6 +11,7 @@ from assent._device.inbox.at_node import NodeInbox
 from assent._device.inbox.found import id_digits
 from assent._device.policies.reviewing import read_payee_files
 from assent.events import Progress
+from cluster.admin.late_replies import check_refusal, require_open
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.member_verbs import members_at
 from cluster.admin.node_queries import NodeQueries
@@ -81,6 +82,8 @@ class SignerInbox:
         Raise StateError for what can be approved only while a bundle is read.
         """
         subject, run = bytes.fromhex(entry.id), self._run
+        if isinstance(entry, PayeeProposed):
+            require_open(entry, consent=True)
         if isinstance(entry, MemberChange):
             answers = ask_about_changes(run, owner, subject)
             self._signer.refresh_backups(self._progress)
@@ -110,9 +113,13 @@ class SignerInbox:
     def refuse(self, entry: Matter | MemberChange) -> None:
         """Store the owner's refusal. Raise StateError if it comes too late, or is not this owner's to give."""
         subject = bytes.fromhex(entry.id)
+        if isinstance(entry, PayeeProposed):
+            require_open(entry, consent=False)
         self._apply(
             MembersAnswered(subject, False) if isinstance(entry, MemberChange) else Answer(subject, False)
         )
+        if isinstance(entry, PayeeProposed):
+            check_refusal(entry)
 
     def _apply(self, answer: Answer | MembersAnswered) -> None:
         try:

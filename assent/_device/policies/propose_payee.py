@@ -7,11 +7,11 @@ import time
 from assent._device.policies.allow_payee import Payee
 from assent._device.policies.policies import policy_for
 from assent.node import Node, Signer
+from cluster.admin.dates import local_date
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.inputs.proposed_payees import check_name
-from cluster.protocol.requests.payee_words import date
 from cluster.protocol.requests.policy_changes import rule_of
 
 __all__ = ["check_payee_name", "proposal_waits", "propose_at_node", "takes_proposals"]
@@ -56,7 +56,7 @@ def proposal_waits(proposal: PayeeProposed) -> ClusterError:
     text = f"the payee waits as proposal {short_id}"
     if proposal.missing or states == {"unknown"}:
         who = ", and ".join(proposal.missing) or "those whom the nodes' policies name"
-        text += f"; {who} must run `assent approve {short_id}` before {date(proposal.expires_at_ms)}"
+        text += f"; {who} must run `assent approve {short_id}` before {local_date(proposal.expires_at_ms)}"
     if proposal.takes_effect_at_ms:
-        text += f"; it takes effect on {date(proposal.takes_effect_at_ms)} at the earliest"
+        text += f"; it takes effect on {local_date(proposal.takes_effect_at_ms)} at the earliest"
     return Waiting(text, code="policy-change-pending")

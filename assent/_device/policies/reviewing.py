@@ -13,12 +13,13 @@ from cluster.admin.pending import ChangeShown, DecisionResult
 from cluster.errors import StateError, UsageError, one_line
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payee_files import read_payees
+from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.destinations_shown import destination_lines
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists, packed, payees_digest
 from taproot import Network
 
-__all__ = ["Reviewed", "consent_to", "read_payee_files", "require_payee_files", "review_change"]
+__all__ = ["Reviewed", "consent_to", "read_payee_files", "require_consent_wanted", "review_change"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +77,24 @@ def review_change(node: Node, change: ChangeShown, files: Iterable[Path] = ()) -
     return Reviewed(whole, payees, bool(change.more_destinations))
 
 
-def require_payee_files(change: ChangeShown) -> None:
-    """Raise StateError if a consent to `change` would be given without seeing the addresses of a payee file."""
+def require_consent_wanted(change: ChangeShown, *, at_approver: bool = False) -> None:
+    """Raise StateError if this device cannot consent to `change`, or has not seen the addresses of its payee file.
+
+    Call it before asking. A consent may be repeated.
+    """
+    may_try = (
+        change.state in {ChangeState.CONSENTED, ChangeState.UNREADABLE} or change.direction == "unreadable"
+    )
+    if "consent" not in (change.can or ()) and not may_try:
+        if change.state != ChangeState.PENDING:
+            why = f"the change is {change.state.replace('-', ' ')}, so it can no longer be approved"
+        elif change.own:
+            why = "this node's own change has your consent already; `assent policy changes` shows what it waits for"
+        else:
+            why = f"the policy of {one_line(change.node)} does not ask for your consent, so none was sent"
+        if at_approver:
+            raise StateError(why, code="reply-not-allowed")
+        raise StateError(why, code="command-not-applicable")
     if change.payee_files_needed and "consent" in (change.can or ()):
         file = change.payee_files_needed[0]
         raise StateError(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent._client.approver.approver import OpenRequest, find_request, list_requests
-from assent._client.approver.payees import reply_to_payee
+from assent._client.approver.payees import reply_to_payee, require_say
 from assent._client.members.news import member_news
 from assent._device.inbox.at_approver import ApproverInbox, Entry, Listed, find_at_approver, inbox_at_approver
 from assent._device.inbox.found import Found
@@ -77,6 +77,7 @@ def answer(call: Call, reply: Reply) -> None:
                 )
             case PayeeProposed() as payee:
                 call.output.talk(payee_text(payee))
+                require_say(connection, payee, consent=reply.approves)
                 reply.confirm(call, found, "Have you checked the address with the payee, and do you approve?")
                 _print_payee(call, reply_to_payee(connection, payee.id, consent=reply.approves), reply)
             case MemberChange():

@@ -18,6 +18,7 @@ from assent.cli.prompts import after_approval
 from assent.cli.request_rows import after_rejection, approval_rows, people_in, spend_rows_of
 from assent.events import Level
 from assent.node import Node
+from cluster.admin.late_replies import check_refusal, require_open
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import (
     Approvals,
@@ -47,6 +48,8 @@ def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the owner names, and approve or refuse it."""
     node = Node(call.locate())
     found = find_at_node(node, reply.typed_id)
+    if isinstance(found.entry, PayeeProposed):
+        require_open(found.entry, consent=reply.approves)
     if isinstance(found.entry, MemberChange):
         from assent.cli.member.voting import as_voter
 
@@ -92,21 +95,25 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
 
 
 def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
-    from assent._device.policies.reviewing import consent_to, require_payee_files, review_change
-    from assent.cli.policy.shown import change_shown
+    from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
+    from assent.cli.policy.shown import after_consent, change_shown
 
     reviewed = review_change(node, change, reply.payee_files)
     call.output.talk(change_shown(reviewed.change, with_advice=False))
-    require_payee_files(reviewed.change)
+    require_consent_wanted(reviewed.change)
     reply.confirm(call, Found(change, change.id), "Approve?")
     result = consent_to(node, reviewed, owner_signer(call, node))
     _print_result(call.output, result, None, "approved", Level.APPROVAL, reviewed.change)
+    if not change.own:
+        call.output.talk(after_consent(change))
 
 
 def _refuse(call: Call, node: Node, matter: Matter) -> None:
     if isinstance(matter, RequestShown):
         call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
     result, approvals = node.refuse(matter.id), _approvals_now(node, matter)
+    if isinstance(result.about, PayeeProposed):
+        check_refusal(result.about)
     _print_result(call.output, result, approvals, "refused", Level.REFUSAL)
     if isinstance(matter, RequestShown):
         call.output.talk("\n".join([*_answer_rows(node, approvals), after_rejection(approvals)]))

@@ -10,10 +10,16 @@ from pathlib import Path
 import click
 
 from assent._device.approvals import hex_prefix, only_match
-from assent._device.policies.reviewing import consent_to, require_payee_files, review_change
+from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
-from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent, payee_file_option
+from assent.cli.policy.shown import (
+    NO_CHANGES,
+    after_consent,
+    change_shown,
+    confirm_consent,
+    payee_file_option,
+)
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import ChangeShown
@@ -62,13 +68,15 @@ def policy_consent(call: Call, *, change_id: str, yes: bool, payee_files: tuple[
     node = Node(datadir)
     reviewed = review_change(node, _find(node, change_id), payee_files)
     call.output.talk(change_shown(reviewed.change, with_advice=False))
-    require_payee_files(reviewed.change)
+    require_consent_wanted(reviewed.change)
     confirm_consent(call, skip=yes)
     result = consent_to(node, reviewed, owner_signer(call, node)).about
     call.output.give(
         {"id": result.id, "state": result.state, "destinations": reviewed.change.destinations or []},
         call.output.styled(f"agreed: {result.id}", Level.APPROVAL),
     )
+    if not reviewed.change.own:
+        call.output.talk(after_consent(reviewed.change))
 
 
 @click.command("cancel", short_help="Cancel a pending policy change.")

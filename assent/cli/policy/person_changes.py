@@ -14,13 +14,14 @@ from assent._client.approver.policy_changes import (
     reply_to_change,
 )
 from assent._device.approvals import hex_prefix
-from assent._device.policies.reviewing import read_payee_files, require_payee_files
+from assent._device.policies.reviewing import read_payee_files, require_consent_wanted
 from assent.cli.call import Call
 from assent.cli.people import as_person
-from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
+from assent.cli.policy.shown import NO_CHANGES, after_consent, change_shown, confirm_consent
 from assent.events import Level
 from cluster.devices.person_changes import ChangeView
 from cluster.process.device_connection import PersonConnection
+from cluster.protocol.messages.states import ChangeState
 
 __all__ = ["answer_change", "answer_found_change", "show_changes"]
 
@@ -69,7 +70,7 @@ def answer_found_change(
     change = describe_change(view, connection, roster)
     call.output.talk(change_shown(change, with_advice=False))
     if confirm is not None:
-        require_payee_files(change)
+        require_consent_wanted(change, at_approver=True)
         confirm()
     reply_to_change(connection, view, consent=consent)
     change_id = view.terms.id.hex()
@@ -82,5 +83,13 @@ def answer_found_change(
         "destinations": change.destinations,
     }
     action, level = ("agreed", Level.APPROVAL) if consent else ("cancelled", Level.REFUSAL)
-    call.output.give(facts, call.output.styled(f"{action}: {change_id}", level))
+    is_late = view.ended not in {"", ChangeState.IN_FORCE if consent else ChangeState.CANCELLED}
+    text = (
+        f"change {change_id}: {view.ended}"
+        if is_late
+        else call.output.styled(f"{action}: {change_id}", level)
+    )
+    call.output.give(facts, text)
     check_change_reply(view, roster, consent=consent)
+    if consent:
+        call.output.talk("the change is now in force" if view.ended else after_consent(change))

@@ -6,17 +6,20 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
+from assent.cli.entry_rows import is_ahead, to_stop
 from assent.cli.owner import confirm
 from cluster.admin.dates import local_date
 from cluster.admin.end_words import end_lines
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
+from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.requests.destinations_shown import destination_lines
 
-__all__ = ["NO_CHANGES", "change_shown", "confirm_consent", "payee_file_option"]
+__all__ = ["NO_CHANGES", "after_consent", "change_shown", "confirm_consent", "payee_file_option"]
 
 NO_CHANGES = "no change of a policy is known here"
 
@@ -60,9 +63,28 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
         rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
     elif change.earliest_ms is not None:
-        rows += [f"  it needs the consent of {' and '.join(change.needs)}"] if change.needs else []
-        rows.append(f"  it takes effect on {local_date(change.earliest_ms)} at the earliest")
+        rows += [f"  {row}" for row in _progress_rows(change)]
     return "\n".join([*rows, *(_answer_rows(change) if with_advice else ())])
+
+
+def after_consent(change: ChangeShown) -> str:
+    """Say what another node's change may still wait for, once the reader has consented."""
+    return "\n".join(f"  {row}" for row in _progress_rows(replace(change, state=ChangeState.CONSENTED)))
+
+
+def _progress_rows(change: ChangeShown) -> Iterator[str]:
+    """Yield what is known of another node's change. Consents go only to that node."""
+    if change.needs:
+        has_consented = change.state == ChangeState.CONSENTED
+        yield f"in all, it needs the consent of {' and '.join(change.needs)}{'; you have consented' * has_consented}"
+        yield (
+            f"others may have consented already; only {one_line(change.node)} knows who, and "
+            "`assent policy changes` shows it there"
+        )
+    if change.earliest_ms is not None and is_ahead(change.earliest_ms):
+        yield f"it takes effect on {local_date(change.earliest_ms)} at the earliest"
+    elif change.earliest_ms is not None:
+        yield "its cooldown may be over"
 
 
 def _answer_rows(change: ChangeShown) -> Iterator[str]:
@@ -72,5 +94,4 @@ def _answer_rows(change: ChangeShown) -> Iterator[str]:
         options = "".join(f" --payee-file {file.name}" for file in files)
         yield f"  to answer: `assent approve {short}{options}` or `assent refuse {short}`"
     elif "cancel" in can:
-        when = "" if change.earliest_ms is None else f", by {local_date(change.earliest_ms)}"
-        yield f"  to stop it: `assent refuse {short}`{when}"
+        yield to_stop(change.id, change.earliest_ms)

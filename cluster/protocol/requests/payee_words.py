@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
@@ -69,7 +69,9 @@ def headline(dossier: Dossier, roster: Roster, wallet: str | None) -> str:
     )
 
 
-def describe_payee(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -> list[str]:
+def describe_payee(
+    dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int, date: Callable[[int], str] = utc_date
+) -> list[str]:
     """Describe a proposal: the payee, who has replied, and what each node waits for."""
     name, proposer = dossier.proposal.name, roster.name_of(dossier.proposer)
     lines = [headline(dossier, roster, wallet)]
@@ -80,7 +82,7 @@ def describe_payee(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms
         lines += (
             [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
         )
-    lines += _node_lines(dossier, roster, wall_ms)
+    lines += _node_lines(dossier, roster, wall_ms, date)
     if dossier.state(wall_ms) == PayeeState.PENDING:
         lines.append(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
@@ -88,18 +90,20 @@ def describe_payee(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms
     return lines
 
 
-def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int) -> Iterator[str]:
+def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> Iterator[str]:
     """Yield a line for each group of nodes that stand alike. It has the latest of their dates."""
     groups: dict[str, list[bytes]] = {}
     for node in roster.nodes:
-        groups.setdefault(_standing(dossier, node.identity, roster, wall_ms), []).append(node.identity)
+        groups.setdefault(_standing(dossier, node.identity, roster, wall_ms, lambda _: ""), []).append(
+            node.identity
+        )
     for nodes in groups.values():
         latest = max(nodes, key=lambda node: dossier.reports[node].due_ms if node in dossier.reports else 0)
-        text = _standing(dossier, latest, roster, wall_ms, with_date=True)
+        text = _standing(dossier, latest, roster, wall_ms, date)
         yield f"at {_listed([roster.name_of(node) for node in nodes])}: {text}"
 
 
-def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, *, with_date: bool = False) -> str:
+def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> str:
     report = dossier.reports.get(node)
     if report is not None and report.state != PayeeState.PENDING:
         return _end(report, roster)
@@ -111,7 +115,7 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, *, wi
         return "not received yet; its owner must run release 0.14 or later online, or carry a bundle to it"
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
-    when = f"on {date(report.due_ms) * with_date}" if report.due_ms else "after its cooldown"
+    when = f"on {date(report.due_ms)}" if report.due_ms else "after its cooldown"
     when = "at once" if 0 < report.due_ms <= wall_ms else when
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
@@ -127,11 +131,6 @@ def _end(report: PayeeReport, roster: Roster) -> str:
     if report.why in REASONS:
         return f"{text}, because {REASONS[report.why]}"
     return text if report.by is None else f"{text} by {roster.name_of(report.by)}"
-
-
-def date(at_ms: int) -> str:
-    """Format a time in UTC, rounded up to the minute."""
-    return utc_date(at_ms + 59_999)
 
 
 def _listed(names: list[str], word: str = "and") -> str:

@@ -6,7 +6,7 @@ is stored, so an id serves once.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -19,12 +19,13 @@ from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import PayeeTimed
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_proposals import rule_in
-from cluster.protocol.requests.payee_words import LAST_APPROVAL, date, describe_payee, headline
+from cluster.protocol.requests.payee_words import LAST_APPROVAL, describe_payee, headline
 from cluster.protocol.requests.policy_changes import may_send
 from cluster.signer.judge.profiles import texts_of
 from cluster.signer.node.payee_rule import PayeeRule, Surroundings
 from cluster.signer.node.payee_texts import is_among, with_proposed
 from cluster.signer.peers.ages import Age, AgeHandler
+from policy.profile.wording import utc_date
 
 _DATE_SLACK_MS = 60_000
 """A receipt is signed again only if the end of its cooldown has moved further than this."""
@@ -91,9 +92,9 @@ class PayeeHandler(PayeeRule):
                     dossier.id, self.wallet_name(dossier) or "", lines, dossier.proposal.expires_at_ms
                 )
 
-    def lines(self, dossier: Dossier, wall_ms: int) -> list[str]:
+    def lines(self, dossier: Dossier, wall_ms: int, date: Callable[[int], str] = utc_date) -> list[str]:
         """Describe a proposal for the owner."""
-        lines = describe_payee(dossier, self._roster, self.wallet_name(dossier), wall_ms)
+        lines = describe_payee(dossier, self._roster, self.wallet_name(dossier), wall_ms, date)
         if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
             witnesses = " and ".join(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
             lines.append(

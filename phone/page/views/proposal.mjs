@@ -90,12 +90,12 @@ function ownProgress(matter, review) {
   ];
 }
 
-const othersProgress = ({ state, needs, earliest_ms: earliestMs }, review) => [
+const othersProgress = ({ state, node, needs, earliest_ms: earliestMs }, review) => [
   state === "consented" && notice("good", t("proposal.you-approved")),
   earliestMs > 0 && card(facts([
     [t("proposal.other.needs"), names(review?.owners ? consenters(review) : (needs ?? []).map(visible))],
     [t("proposal.other.earliest"), earliestMs > Date.now() && moment(earliestMs)],
-  ])),
+  ]), needs?.length > 0 && el("p", { class: "soft" }, t("proposal.other.unknown", { name: quoted(node) }))),
 ];
 
 // Only its digest is announced, so the page cannot show what a payee file holds.

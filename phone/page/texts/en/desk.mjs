@@ -294,7 +294,7 @@ export default {
   "error.coordinator-not-running": "Assent is not running on this computer. The overview says how to start it.",
   "error.coordinator-unreachable": "Cannot reach {first}. Check that it is switched on and that you are online.",
   "error.no-address-lane": "This device must first ask {first} for addresses. Press Check under Devices in the overview, and try again.",
-  "error.unknown-payee": "This is neither an address nor the name of a known payee. Payees lists the names.",
+  "error.unknown-payee": "This is neither an address nor the name of a known payee. Payees lists the names. A proposed payee counts once it has taken effect.",
   "error.ambiguous-payee": "Several addresses have this name. Choose one under Payees, or enter the address.",
   "error.invalid-period": "Choose two dates from 1970 on, the earlier one first.",
   "error.scan-unfinished": "The history is still being read from the Bitcoin network. Try again in a few minutes.",

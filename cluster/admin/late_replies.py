@@ -1,0 +1,75 @@
+"""Say that a reply to a proposed payee comes too late, or that a name's proposal has added no payee."""
+
+from __future__ import annotations
+
+from cluster.admin.dates import local_date
+from cluster.admin.payee_views import payee_shown
+from cluster.admin.pending import PayeeProposed
+from cluster.errors import StateError
+from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter
+
+__all__ = ["check_refusal", "in_force_at", "require_open", "why_unnamed"]
+
+_ENDS: dict[str, str] = {
+    PayeeState.IN_FORCE: "is already in force",
+    PayeeState.CANCELLED: "was cancelled",
+    PayeeState.EXPIRED: "has expired",
+    PayeeState.NOT_TAKEN: "was not taken by the nodes",
+    PayeeState.REMOVED: "was added, and has been removed since",
+}
+
+
+def in_force_at(payee: PayeeProposed) -> list[str]:
+    """Return the nodes that have added a proposed payee."""
+    return [it.node for it in payee.nodes if it.state == PayeeState.IN_FORCE]
+
+
+def require_open(payee: PayeeProposed, *, consent: bool) -> None:
+    """Raise StateError if a reply could change nothing, because the proposal has ended. Call it before asking."""
+    if not consent and "cancel" not in payee.can:
+        check_refusal(payee, is_sent=False)
+    is_over = not payee.is_asked if consent else payee.state == PayeeState.EXPIRED and not payee.can
+    if is_over and payee.state != PayeeState.PENDING:
+        raise StateError(
+            f"the payee {payee.id[:16]} {_ENDS.get(payee.state, 'has ended')}, so no reply was sent",
+            code="reply-too-late",
+        )
+
+
+def check_refusal(payee: PayeeProposed, *, is_sent: bool = True) -> None:
+    """Raise StateError if any node has added a payee that was to be stopped."""
+    if not (late := in_force_at(payee)):
+        return
+    rest = [it.node for it in payee.nodes if it.node not in late] if is_sent else []
+    where = "every node" if len(late) == len(payee.nodes) else ", ".join(late)
+    partly = f", and your refusal can stop it only at {', '.join(rest)}" if rest else ""
+    raise StateError(
+        f"too late: the payee {payee.id[:16]} is already in force at {where}{partly}; to remove it, those nodes' "
+        "owners run `assent policy set` without its address (`assent pages allow-a-payee`); to stop all payments "
+        "until then, run `assent freeze --everywhere` on a node or an approver's device",
+        code="reply-too-late",
+    )
+
+
+def why_unnamed(book: PayeeBook, name: str, charter: Charter, roster: Roster, wall_ms: int) -> str:
+    """Say why the latest proposal of a payee with this name cannot be paid by it, or return "" if there is none."""
+    named = [it for it in book.named(name) if it.wallet_id in {NO_WALLET, charter.wallet_id}]
+    if not named:
+        return ""
+    dossier = max(named, key=lambda it: (it.state(wall_ms) == PayeeState.PENDING, it.proposal.made_at_ms))
+    payee = payee_shown(dossier, roster, None, wall_ms)
+    head = f"{payee.name} cannot be paid by name: the payee that {payee.proposer} proposed as {payee.id[:16]}"
+    if payee.state == PayeeState.IN_FORCE and len(added := in_force_at(payee)) < charter.t:
+        return f"{head} is in force only at {', '.join(added)}, and {charter.t} nodes must have it"
+    if payee.state == PayeeState.IN_FORCE:
+        return f"{head} is no single address, or its address has another label here; pay to the address"
+    if payee.state != PayeeState.PENDING:
+        return f"{head} {_ENDS.get(payee.state, 'has ended')}; propose it again with `assent policy allow`"
+    waits = [f"the consent of {', and '.join(payee.missing)}"] if payee.missing else []
+    if (payee.takes_effect_at_ms or 0) > wall_ms + 60_000:
+        waits.append(f"its cooldown, until {local_date(payee.takes_effect_at_ms or 0)}")
+    return f"{head} still waits for {', and for '.join(waits) or 'the nodes to add it'}"
