@@ -22,6 +22,7 @@ from cluster.admin.app_views import channel_payment_of
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection
+from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
@@ -70,11 +71,17 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     roster = connection.person.roster
     approver.send_reply(connection, view, call.output.report, approve=approve)
     verdicts = Verdicts(roster)
+    is_signed = view.state == StatusState.FINAL  # the verdicts that came before are then outdated
     for verdict in verdicts.news(view):
-        call.output.talk(f"  {verdict}")
+        call.output.talk(f"  {verdict}", Level.DETAIL if approve or is_signed else Level.INFO)
     answered = OpenRequest.of(connection, view)
     _print_reply(call.output, answered, roster, verdicts, approve=approve)
     approver.check_delivered(view, roster, approve=approve)
+    if is_signed and approve:
+        call.output.talk(
+            "the nodes have signed it, as the coordinator says; `assent payments` shows its status"
+        )
+        return
     subject = answered.view.subject
     approved = after_approval(
         subject.wallet.charter.name, subject.note, by_channel=subject.is_channel_payment

@@ -23,7 +23,7 @@ from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import State, Ticket
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, OWNER_NO, awaits_chain
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
@@ -111,7 +111,9 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     replies: dict[str, bool | None] = dict.fromkeys(person.name for person in roster.people)
     replies |= {roster.name_of(reply.identity): reply.yes for reply in counted}
     approvals = _approvals(ticket.subject, roster, verdicts, replies)
-    if not shown or not (ticket.live or ticket.state is State.REFUSED):
+    # The others may sign without this node's owner. After any other refusal, their verdicts may be outdated.
+    is_open = ticket.live or (ticket.state is State.REFUSED and ticket.judgement.codes == (OWNER_NO,))
+    if not shown or not is_open:
         return approvals
     from cluster.protocol.requests.fewest_acts import (  # imported late: only a screen needs it
         Stance,

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.devices.client_views import NodeView, receive_nodes
+from cluster.devices.client_views import ENDED, NodeView, receive_nodes
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
 from cluster.protocol.messages.states import StatusState
@@ -113,6 +114,20 @@ class RequestView:
             if node.heard is not None:
                 mine = (node.node, cluster_id, self.subject.request_id, self.subject.spend_id, me)
                 self.receipts[node.node] = _receipt(node.heard, mine)
+
+
+def without_renewed(views: Iterable[RequestView]) -> list[RequestView]:
+    """Leave out each open request that its client has sent again, with a later expiry, to outlast a policy's delay.
+
+    A reply to either counts for both, but an approval ends with the request that it names.
+    """
+    latest: dict[object, RequestView] = {}
+    for view in views:
+        subject = view.subject
+        key = (subject.psbt, subject.client, subject.note) if view.state not in ENDED else subject.request_id
+        if key not in latest or view.expires_at_ms > latest[key].expires_at_ms:
+            latest[key] = view
+    return list(latest.values())
 
 
 def _receipt(signed: SignedMessage, expected: tuple[bytes, bytes, bytes, bytes, bytes]) -> PersonReceipt:

@@ -70,7 +70,7 @@ def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path,
     paying.kill()
     page.let_pass(60 * HOUR_S)
     page.until("pending", second, "1 of 2 treasurers")
-    page.run(line, second)
+    assert "asks the approvers" not in page.run(line, second)
     chain.see(r"block \d+: ")
     page.until(page.take("payments")[0], "home", "confirmed")
 
@@ -139,7 +139,7 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     assert "cold" not in paying.screen
     assert paying.screen.count("match words") == 1, "the id that people are told must stay valid"
     paying.kill()
-    finds_what_waits(page, "0 of 2 treasurers")
+    assert finds_what_waits(page, "0 of 2 treasurers").count("match words") == 1
     page.types("approve ID")
     assert "still needed: the owner of security must" in page.types("approve ID", WAITS)["operations"]
     assert "still needed: the policy's delay ends" in page.types("approve ID --number", WAITS)["security"]

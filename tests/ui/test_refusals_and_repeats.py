@@ -72,6 +72,16 @@ def test_the_same_bill_under_another_key_warns_everybody(company):
     eventually(lambda: at_node() == ["REFUSED BEFORE", "REPEAT"])
 
 
+def test_the_clerk_is_told_of_the_repeat_and_of_who_must_act(company):
+    words = ("pay", FRIEND, "250000sat", "--fee", "2sat/vB", *unlocking(company, "home"))
+    again = company.devices.run("home", *words, "--key", "second", "--wait", "0s")
+    assert "REPEAT: the same amount went to this payee" in again.stderr
+    assert "still needs, by 20" in company.devices.run("home", "payments").stdout
+    assert (
+        "anna refused this payee lately" in company.devices.run("home", *words, "--key", "other", "--dry-run").stderr
+    )
+
+
 @pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}")
 def test_the_page_shows_both(company):
     link = company.desk("ben").link()
@@ -86,3 +96,18 @@ def test_the_page_shows_both(company):
         page.reads("REFUSED BEFORE: anna refused")
         page.reads("REPEAT: you approved")
         look(page, "refused-and-repeated")
+
+
+def test_a_refused_key_names_who_refused_and_the_way_on(company):
+    [waiting] = [one for one in company("home", "payments")["payments"] if one["key"] == "second"]
+    company("ben", "refuse", waiting["request_id"], unlocks=True)
+    eventually(lambda: company("home", "payments", "second")["payment"]["status"] == "failed")
+    words = ("pay", FRIEND, "250000sat", "--fee", "2sat/vB", "--wait", "0s", *unlocking(company, "home"))
+    refused = company.devices.run("home", *words, "--key", "second")
+    assert "as ben rejected it" in refused.stderr
+    assert f"a new --key and --replaces {waiting['id'][:12]}" in refused.stderr
+    assert "still needed" not in company.devices.run("office", "explain", waiting["request_id"]).stdout
+    assert (
+        company.devices.run("home", *words, "--key", "third", "--replaces", waiting["id"][:12]).returncode
+        == 5
+    )

@@ -20,7 +20,7 @@ from assent.events import Event, Level, Progress
 from cluster.admin.pending import Approvals
 from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.request_details import approvals_at_approver
-from cluster.devices.person_requests import RequestView
+from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.features.pairing.process.carrier import carry
 from cluster.io.storage.datadir import DataDir
@@ -191,7 +191,7 @@ def list_requests(connection: PersonConnection, progress: Progress, *, include_e
         faults |= person.unread
     _require_list(connection)
     store_shown(connection.datadir, ids)
-    views = [person.views[request_id] for request_id in ids if request_id in person.views]
+    views = without_renewed(person.views[request_id] for request_id in ids if request_id in person.views)
     unparsed = [request_id for request_id in ids if request_id in faults and request_id not in person.views]
     return OpenRequests(
         tuple(OpenRequest.of(connection, view) for view in views),

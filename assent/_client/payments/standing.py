@@ -6,6 +6,7 @@ from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.duplicates import paid_for, reported_stop
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
+from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payments.errors import already_paid, channel_failure, stop_error
 from assent._client.payments.wording import NEEDS_INTENT, explain_channel, explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
@@ -35,7 +36,10 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         # A reorganisation may have undone the payment that made this one a duplicate.
         if stop.reason is StopReason.DUPLICATE and (paid := paid_for(state, payment)) is not None:
             raise already_paid(state, paid, "this retry was dropped")
-        raise stop_error(stop, consequence(state, payment))
+        error = stop_error(stop, consequence(state, payment))
+        if payment.record.key and _needs_a_new_key(payment, stop.reason):
+            error.facts = {**error.facts, "retry_replaces": payment.short_id}
+        raise error
     own = state.attempt(txid)
     if (
         role is not Role.PAY
@@ -44,6 +48,12 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         and state.status(payment) is not Status.CANCELLED
     ):
         raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
+
+
+def _needs_a_new_key(payment: Payment, reason: StopReason) -> bool:
+    """Return True if asking again makes sense, and the key would only repeat this result. An intent renews a key."""
+    lacks_intent = any("policy-intent" in refusal_codes(attempt) for attempt in payment.attempts[-1:])
+    return reason in (StopReason.REFUSED, StopReason.EXPIRED) and not lacks_intent
 
 
 def _check_channel(state: PaymentState, payment: Payment, role: Role) -> None:

@@ -73,6 +73,8 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             )
         case StatusState.REFUSED:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
+            if people := [name for name, approves in view.votes.replies().items() if not approves]:
+                refusing += f", as {' and '.join(people)} rejected it"
             if outputs := forbidden_outputs(view):
                 return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
             return Refused(

@@ -192,6 +192,20 @@ class ApprovalAwaited(Event, frozen=True):
         )
 
 
+class RepeatReported(Event, frozen=True):
+    """A node has signed the same amount to the same payee within 30 days, in the request that `earlier` begins."""
+
+    level: ClassVar[Level] = Level.WARNING
+    earlier: str
+
+    def describe(self) -> str:
+        """Return a warning that the bill may be paid already."""
+        return (
+            f"REPEAT: the same amount went to this payee in request {self.earlier}; if this is the same bill, "
+            "stop this payment with `assent cancel`"
+        )
+
+
 class NodeHolds(Event, frozen=True):
     """A node has not approved yet, but its owner need not act."""
 

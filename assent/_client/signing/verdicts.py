@@ -24,6 +24,7 @@ from assent._client.signing.events import (
     NodesAwaited,
     NumberNeeded,
     RemedyKnown,
+    RepeatReported,
     RequestIdentified,
     SignersAwaited,
     lacking_view,
@@ -43,6 +44,7 @@ from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
     reason_codes,
+    repeat_in,
     wait_in,
 )
 from cluster.protocol.requests.still_needed import StillNeeded
@@ -125,7 +127,9 @@ class Verdicts:
         codes = {
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
-        before = [RequestIdentified(request_id)] if self._held_up else []
+        before: list[Event] = [RequestIdentified(request_id)] if self._held_up else []
+        if self._held_up and (earlier := repeat_in(sorted(codes))):
+            before.append(RepeatReported(earlier))
         after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
         if ASK_NUMBER in codes or ({ASK, NEEDS_OWNER} & codes and self._owners_needed(self._still)):

@@ -119,12 +119,18 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
     """Return a table with one row for each payment."""
     if not listed:
         return "no payments yet"
-    return table(
+    rows = table(
         ["TIME", *(local_date(payment.created_ms) for payment in listed)],
         ["ID", *(payment.id[:12] for payment in listed)],
         ["STATUS", *map(_status, listed)],
         ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
     )
+    waiting = (
+        f"{payment.id[:12]} still needs, by {local_date(payment.deadline_ms)}: {one_line(payment.explanation)}"
+        for payment in listed
+        if payment.status is Status.AWAITING_APPROVAL and payment.explanation
+    )
+    return "\n".join((rows, *waiting))
 
 
 def _purpose(output: Output, payment: PaymentInfo) -> str:

@@ -10,6 +10,7 @@ from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.report_codes import people_in
 from policy.profile.wording import sats
 
 __all__ = ["print_payment", "print_preview"]
@@ -71,6 +72,8 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
         return
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)
+    if refusers := people_in(forecast.codes):
+        text += f"; {' and '.join(refusers)} refused this payee lately, and must approve"
     text += _second_payment(decision, is_no_stricter=bool(forecast.room_for_another))
     output.talk(f"  {forecast.node}: {text}", _LEVELS.get(decision, Level.WARNING))
 

@@ -55,7 +55,7 @@ def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
     """Yield the codes for the approvals and the delay that a judgement lacks. The end is rounded up to a minute."""
     for tally in judged.tallies:
         yield f"people-{tally.have}-of-{tally.need}{tally.role and f'-{tally.role}'}"
-    yield from (f"needs-person-{name}" for name in judged.awaited_people)
+    yield from map(person_code, judged.awaited_people)
     if judged.asks_owner:
         yield NEEDS_OWNER
     if delay_ends_ms is not None:
@@ -65,6 +65,11 @@ def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
 def tallies_in(codes: Iterable[str]) -> list[Tally]:
     """Return the counts of approvals that a verdict's codes report."""
     return [Tally(match[3] or "", int(match[1]), int(match[2])) for match in _matches(_TALLY, codes)]
+
+
+def person_code(name: str) -> str:
+    """Return the verdict code that demands the approval of one approver."""
+    return f"needs-person-{name}"
 
 
 def people_in(codes: Iterable[str]) -> list[str]:

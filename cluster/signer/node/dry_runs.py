@@ -13,7 +13,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.query_limit import QueryLimit
-from cluster.protocol.requests.report_codes import output_code, outputs_in
+from cluster.protocol.requests.report_codes import output_code, outputs_in, people_in, person_code
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -78,4 +78,5 @@ class DryRunHandler:
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
         codes = (*judgement.codes, *map(output_code, sorted(outputs_in(judgement.reports))))
+        codes += tuple(map(person_code, people_in(judgement.reports)))
         return DryRunReply(subject.client, judgement.decision, codes[:MAX_CODES], again)

@@ -19,7 +19,7 @@ from cluster.admin.request_details import (
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person
-from cluster.devices.person_requests import RequestView
+from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.devices.replaced import approved_before
 from cluster.features.phone.device.own_freezes import OwnFreezes
 from cluster.features.phone.device.person_proposals import ApproverProposals
@@ -61,11 +61,7 @@ class ApproverViews:
             case "payees":
                 return {"payees": self.proposals.payees()}
             case "open":
-                return {
-                    "open": [
-                        self.describe(view) for view in self.person.views.values() if view.state not in _ENDED
-                    ]
-                }
+                return {"open": list(map(self.describe, self._open()))}
             case "others":
                 view = self.person.views.get(bytes.fromhex(text_of(request, "id")))
                 return {"others": {} if view is None else self._others(view)}
@@ -88,7 +84,10 @@ class ApproverViews:
 
     def unanswered(self) -> list[RequestView]:
         """Return the open requests that this approver has not answered."""
-        return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
+        return [view for view in self._open() if view.said is None]
+
+    def _open(self) -> list[RequestView]:
+        return without_renewed(view for view in self.person.views.values() if view.state not in _ENDED)
 
     def _status(self) -> dict[str, object]:
         return {
