@@ -10,11 +10,11 @@ from msgspec import to_builtins
 from assent._device.members.reviewing import check_fingerprint, known_policies, with_newcomers
 from assent._device.members.voters import NodeVoter, Voter
 from assent.ui.seats import Facts
+from cluster.admin.member_edits import suspended_by
 from cluster.admin.member_requests import AnswerMembers
 from cluster.admin.member_reviews import ChangeReview, review_of
 from cluster.admin.request_fields import id_of
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError
-from cluster.features.phone.device.members import suspended_by
 from cluster.process.device_connection import now
 from cluster.protocol.members.board import Board, Change
 

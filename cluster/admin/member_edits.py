@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits
 
-__all__ = ["EditShown", "edits_shown"]
+__all__ = ["EditShown", "edits_shown", "suspended_by"]
 
 
 class EditShown(Struct, frozen=True):
@@ -52,3 +52,10 @@ def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
             yield EditShown("remove", name_of(key), left=exits.get(key, ""))
     yield from (EditShown("resume", name_of(key)) for key in edits.resumed)
     yield from (EditShown("spare", name_of(key)) for key in edits.spares)
+
+
+def suspended_by(change: Change, board: Board) -> list[str]:
+    """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
+    edits, roster = change.body.edits, board.roster
+    gone = (key for key in edits.removed if not board.history.current.still_works(key, edits))
+    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)

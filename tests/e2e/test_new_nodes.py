@@ -145,7 +145,7 @@ def compare(inviter: Terminal, newcomer: Terminal) -> None:
     inviter_code, newcomer_code = inviter.see(OWN)[1], newcomer.see(OWN)[1]
     newcomer.answer(ASKED, inviter_code)
     inviter.answer(ASKED, newcomer_code)
-    newcomer.answer("(?s)cooldown: 1s.*old shares.*Join with this policy.*: ", "y")
+    newcomer.answer("(?s)1s must pass.*old shares.*Join with this policy.*: ", "y")
 
 
 @pytest.fixture

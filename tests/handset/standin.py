@@ -19,10 +19,11 @@ from urllib.parse import urlsplit
 from msgspec.json import encode as encode_json
 from worlds.nodes import NodeWorld
 
+from cluster.admin.member_edits import suspended_by
 from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
-from cluster.features.phone.device.members import still_held, suspended_by
+from cluster.features.phone.device.members import still_held
 from cluster.protocol.messages.codec import encode
 
 HERE = Path(__file__).parent

@@ -62,7 +62,7 @@ def client(desk: Operator, _: str) -> None:
     """The only device that asks."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(desk.client)
-    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", "")
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", desk.client)
     desk.pays()
 
 
@@ -172,7 +172,7 @@ def every_disk_but_no_words(desk: Operator, printed: str) -> None:
         desk.types(start, name)
         desk.types(give, name, phone=name)
         desk.types(insist, name, 0, NOTHING_TO_END)
-    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", "")
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", desk.client)
     desk.pays()
 
 
@@ -181,7 +181,7 @@ def all_but_one(desk: Operator, _: str) -> None:
     desk.starts(COORDINATOR, *NODES)
     desk.loses("home", "phone", words=True)
     desk.loses(desk.client)
-    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", "")
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "", desk.client)
     desk.lists_coins("alone")
     alone, *_ = steps("inheritance", "Spend with a leaf", 5)
     desk.types(alone, desk.client)

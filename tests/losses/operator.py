@@ -58,7 +58,7 @@ class Operator(Machines):
         known = {option for one in found(list(words))[0].params for option in one.opts}
         answers = {
             "--wallet": [self.kind.wallet], "--yes": [], "--words-file": [str(self.file(f"{at}.words"))],
-            "--kdf-memory": ["19"], "--timeout": ["60s"],
+            "--kdf-memory": ["19"], "--timeout": ["60s"], "--forget-keys": [],
         }  # fmt: skip
         for option, said in answers.items():
             if option in known and option not in words:

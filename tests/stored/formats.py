@@ -18,6 +18,7 @@ from cluster.protocol.records import table
 PACKAGES = ("assent", "chain", "cluster", "lightning", "policy", "taproot")
 SCHEMA = re.compile(
     r"\b(?:CREATE (?:UNIQUE )?(?:TABLE|INDEX|TRIGGER|VIEW)|ALTER TABLE) [^;]*\([^;]*|ALTER TABLE [^;]*"
+    r"|\bCREATE TABLE [^;(]* AS SELECT [^;]*"
 )
 
 

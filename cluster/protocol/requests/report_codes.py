@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 
 from cluster.protocol.requests.precedents import PayeeRefused
 from policy.quorum import RoleWait
-from policy.verdict import Judgement, Tally
+from policy.verdict import Judgement, Outcome, Tally
 
 NEEDS_OWNER = "needs-owner"
 
@@ -56,7 +56,7 @@ def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
     for tally in judged.tallies:
         yield f"people-{tally.have}-of-{tally.need}{tally.role and f'-{tally.role}'}"
     yield from map(person_code, judged.awaited_people)
-    if judged.asks_owner:
+    if judged.asks_owner and judged.outcome is Outcome.WAIT:  # a verdict that asks says so in its reasons
         yield NEEDS_OWNER
     if delay_ends_ms is not None:
         yield f"delay-until-{-(-delay_ends_ms // 60_000) * 60}"

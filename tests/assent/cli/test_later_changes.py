@@ -68,7 +68,7 @@ def test_approve_passes_over_what_this_device_has_signed(world, monkeypatch, cap
     def stop(voter, edits):
         raise UsageError("stopped")
 
-    monkeypatch.setattr(commands, "review", stop)
+    monkeypatch.setattr("assent.cli.member.answering.review", stop)
     run_at(world, "node2", monkeypatch, "approve")
     assert f"change of members {world.growth[:16]}" in capsys.readouterr().err
     assert change_to_approve(shown(world, "node2"), world.theft[:8]).id == world.theft

@@ -203,7 +203,7 @@ def test_a_node_that_has_left_the_roster_can_still_approve_in_order_to_deal(monk
         answer=lambda proposal_id, yes: world.vote(proposal_id, "node2"),
     )
     monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))
-    monkeypatch.setattr(commands, "report_outcome", lambda *args: None)
+    monkeypatch.setattr("assent.cli.member.answering.report_outcome", lambda *args: None)
     command = SimpleNamespace(output=SimpleNamespace(talk=lambda *args: None))
     approve = inspect.unwrap(commands.approve.callback)
     approve(command, typed_id=change.id, words="", accept_unreviewed=False, yes=True)

@@ -225,4 +225,6 @@ def test_a_clients_verdicts_include_the_approvers_replies() -> None:
         ("ann", "approve", True),
         ("ben", "refuse", True),
     ]
-    assert [set(said) for said in verdicts.facts()] == [{"node", "reach", "decision", "codes"}] * 3
+    assert [set(said) - {"waits_for"} for said in verdicts.facts()] == [
+        {"node", "reach", "decision", "codes"}
+    ] * 3

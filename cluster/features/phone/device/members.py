@@ -8,6 +8,7 @@ from contextlib import suppress
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from cluster.admin.member_edits import suspended_by
 from cluster.admin.member_effects import KnownPolicies
 from cluster.admin.member_files import board_copy, read_members_file
 from cluster.admin.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
@@ -33,7 +34,7 @@ from cluster.protocol.members.exchange import Offer
 from cluster.protocol.messages.codec import encode
 from cluster.signer.node.owner_commands import MembersImported
 
-__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "still_held", "suspended_by"]
+__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "still_held"]
 
 _APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembers)
 
@@ -76,13 +77,6 @@ def still_held(board: Board) -> list[str]:
     """Return the wallets that use this phone's share although it has been removed."""
     charters = board.current_charters() if board.me in board.history.removed else []
     return sorted(charter.name for charter in charters if charter.participant(board.me) is not None)
-
-
-def suspended_by(change: Change, board: Board) -> list[str]:
-    """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
-    edits, roster = change.body.edits, board.roster
-    gone = (key for key in edits.removed if not board.history.current.still_works(key, edits))
-    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)
 
 
 def _change(board: Board, request: Mapping[str, object]) -> Change:
