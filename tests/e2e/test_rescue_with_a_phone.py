@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import socket
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -76,7 +77,7 @@ def test_the_phone_signs_and_keeps_its_own_first_device(solo):
         assert asked["payments"][0]["to"] == FRIEND
         number = at.see(r"number[^\n]*?(\d{2,})")[1]
         owner.asks({"do": "answer", "id": asked["id"], "yes": True, "number": number}, proven=True)
-        owner.until(lambda: asked["id"][:16] in solo.devices.run("offline", "pending", "--json").stdout)
+        owner.until(lambda: json.loads(solo.devices.run("offline", "pending", "--json").stdout)["pending"])
         approving = spare.gives("approve", asked["id"][:16], "--number", number, "--yes")
         approving.answer("Passphrase: ", "the passphrase of offline")
         assert approving.end() == 0, approving.screen

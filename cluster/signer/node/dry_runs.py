@@ -17,7 +17,7 @@ from cluster.protocol.requests.report_codes import output_code, outputs_in, peop
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.judgement import NO_REPLIES, Judge
+from cluster.signer.judge.judgement import Judge, Replies
 from cluster.signer.node.tickets import Tickets
 from cluster.signer.peers.heads import HeadHandler
 
@@ -74,7 +74,8 @@ class DryRunHandler:
 
     def _judged(self, subject: Subject, turn: Turn) -> DryRunReply:
         held = self._heads.held(subject.wallet.wallet_id)
-        judgement = held or self._judge.judge(subject, NO_REPLIES, turn.now)
+        replies = Replies(refusals=self._tickets.precedents.refused.concerning(subject))
+        judgement = held or self._judge.judge(subject, replies, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
         codes = (*judgement.codes, *map(output_code, sorted(outputs_in(judgement.reports))))
