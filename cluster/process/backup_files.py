@@ -87,7 +87,8 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
         write_private(file.with_name(f"{file.name}.{digest(stored).hex()[:8]}.old"), stored)
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
-    if has_old_items:
+    has_new_shares = old is not None and old.sharing != backup.sharing
+    if has_old_channels or (has_old_items and not has_new_shares):
         what = "the wallet's present channels" if has_old_channels else "the present suspensions and settings"
         return f"the backup {file} now has {what}; copy it off this device again"
     if backup.sharing:

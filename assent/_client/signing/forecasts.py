@@ -11,7 +11,7 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.messages.kinds import Decision, DryRunReply
-from cluster.protocol.requests.report_codes import reason_codes
+from cluster.protocol.requests.report_codes import people_in, person_code, reason_codes
 from cluster.protocol.requests.subject import Subject
 
 __all__ = ["Forecast", "dry_run", "forecast"]
@@ -64,4 +64,5 @@ def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
 def _forecast(node: str, answer: DryRunReply | None) -> Forecast:
     if answer is None:
         return Forecast(node, None, (), None)
-    return Forecast(node, Decision(answer.decision).name.lower(), reason_codes(answer.codes), answer.again)
+    codes = (*reason_codes(answer.codes), *map(person_code, people_in(answer.codes)))
+    return Forecast(node, Decision(answer.decision).name.lower(), codes, answer.again)
