@@ -39,7 +39,7 @@ def finds_what_waits(page, pattern=""):
     """Run the page's `pending` until it lists something, and take that id for `ID`."""
     line, [name] = page.take("pending")
     found = page.until(line, name, rf"(?s){ID}.*{pattern}.*")
-    page.called["ID"] = found[1][:8]
+    page.called["ID"] = found[1][:16]
     return found[0]
 
 
@@ -141,7 +141,10 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     paying.kill()
     assert finds_what_waits(page, "0 of 2 treasurers").count("match words") == 1
     page.types("approve ID")
+    # A node learns the others' verdicts a moment after they change.
+    page.until("pending", "operations", "still needed: the owners of operations and security must")
     assert "still needed: the owner of security must" in page.types("approve ID", WAITS)["operations"]
+    page.until("pending", "security", "still needed: the owner of security must")
     assert "still needed: the policy's delay ends" in page.types("approve ID --number", WAITS)["security"]
     page.let_pass(2 * HOUR_S + 60)
     chain.see(r"block \d+: ")

@@ -96,7 +96,8 @@ def test_a_request_is_announced_once_with_what_to_type(make: Make) -> None:
     [text] = notified.serve(5)
     assert text == (
         f"Wallet {notified.pocket.wallet.charter.name}: payment {payment['id'][:12]} of 30,000 sat needs a reply. "
-        f"Asked: the owner of node0, node1, node2. To review it, run: assent approve {payment['request_id'][:16]}"
+        "Still needed: the owners of 2 of node0, node1 and node2 must approve. "
+        f"To review it, run: assent approve {payment['request_id'][:16]}"
     )
     [posted] = notified.ntfy.accepted
     assert (posted.path, posted.headers["Authorization"]) == ("/topic", "Bearer tk_abc")

@@ -133,6 +133,10 @@ class MovingWorld(StartedWorld, NodeWorld):
             else:
                 self.answer(seat, Answer(request_id, yes, request_number(request_id)))
 
+    def _signs(self, name: str, request_id: bytes) -> bool:
+        ticket = None if name in self.people else self.node(name).ticket(request_id)
+        return ticket is not None and bool(ticket.signed)
+
     def attend(self) -> None:
         """Make the owners reply to what is new."""
         for name in sorted(self.agreeing):
@@ -149,7 +153,9 @@ class MovingWorld(StartedWorld, NodeWorld):
         for request_id, view in list(self.client.signing.items()):
             if self.approving and view.open and view.nodes and request_id not in self._answered:
                 self._answered.add(request_id)
-                self.approve(request_id, *sorted(self.approving))
+                self.approve(
+                    request_id, *(n for n in sorted(self.approving) if not self._signs(n, request_id))
+                )
 
     def _sleep(self, seconds: float) -> None:
         self.run(ms=max(1, int(seconds * 1000)))

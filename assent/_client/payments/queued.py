@@ -79,9 +79,8 @@ class _Drafter:
             draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
         except ChainError as error:
             if error.code == "insufficient-funds" and not payment.token and (ahead := self._coins.holders()):
-                error.args = (
-                    f"it waits for the coins that payment {ahead[0].short_id} reserves, or for its change",
-                )
+                waits = f"it waits for the coins that payment {ahead[0].short_id} reserves, or for its change"
+                error.args = (f"{waits}: {error}",)  # those may not be all that it lacks
             raise
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
         self.records += self.drafted[-1], *terms.intent_records(self.drafted[-1])
