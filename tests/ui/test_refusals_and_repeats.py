@@ -78,7 +78,8 @@ def test_the_clerk_is_told_of_the_repeat_and_of_who_must_act(company):
     assert "REPEAT: the same amount went to this payee" in again.stderr
     assert "still needs, by 20" in company.devices.run("home", "payments").stdout
     assert (
-        "anna refused this payee lately" in company.devices.run("home", *words, "--key", "other", "--dry-run").stderr
+        "anna refused this payee lately"
+        in company.devices.run("home", *words, "--key", "other", "--dry-run").stderr
     )
 
 
