@@ -148,7 +148,11 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
         return approvals
     stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
     off = [roster.name_of(key) for key, seen in view.nodes.items() if seen.reach == "unreachable"]
-    return replace(approvals, still=fewest_acts(view.subject, roster, stances, view.votes.approvers(), off))
+    still = fewest_acts(view.subject, roster, stances, view.votes.approvers(), off)
+    is_on_its_way = len(view.acknowledged_nodes()) < len(view.nodes) - len(off)
+    if still is not None and view.body is not None and view.body.yes and is_on_its_way:
+        still = still.after_approval_by(person.name)
+    return replace(approvals, still=still)
 
 
 def _approvals(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 __all__ = ["Act", "StillNeeded", "sentence"]
 
@@ -34,6 +35,19 @@ class StillNeeded(Struct, frozen=True):
     def names(self, *kinds: str) -> list[str]:
         """Return who is named in the acts of these kinds, each once."""
         return list(dict.fromkeys(name for act in self.acts if act.kind in kinds for name in act.names))
+
+    def after_approval_by(self, person: str) -> StillNeeded:
+        """Return what is needed once the nodes have an approval that is on its way to them."""
+        counted = (_with_approval(act, person) for act in self.acts)
+        acts = tuple(act for act in counted if act.count)
+        return StillNeeded(acts, self.delay_ends_ms, "; ".join(map(sentence, acts)))
+
+
+def _with_approval(act: Act, person: str) -> Act:
+    if act.kind != "approve" or person not in act.names:
+        return act
+    others = tuple(name for name in act.names if name != person)
+    return replace(act, count=act.count - 1, names=others, have=act.have + bool(act.need))
 
 
 def sentence(act: Act) -> str:

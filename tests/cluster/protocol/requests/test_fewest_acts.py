@@ -203,3 +203,15 @@ def test_a_restarted_node_that_waits_for_its_clock_is_not_said_to_wait_for_oracl
         assert "a confirmed clock" in text
         assert "oracles" not in text
     assert "enough other nodes run to confirm" in verdicts.remedies()[0]
+
+
+def test_an_approver_is_not_asked_again_while_her_approval_is_on_its_way():
+    world = mixed(TWO, TWO, TWO)
+    view = requested(world)
+    at_approver(world, view, "ann")
+    world.says("ann", view.subject.request_id, True)
+    ann = world.person("ann")
+    still = approvals_at_approver(ann, ann.views[view.subject.request_id]).still
+    assert still.text == "1 of 2 treasurers; bob or tom must approve"
+    world.run(ms=7_000)
+    assert at_approver(world, view, "ann").still == still
