@@ -40,7 +40,9 @@ Facts = dict[str, object]
 MAX_PAYEES = 50
 
 
-def spend_facts(spend: Spend, paid: Sequence[SpendOutput], has_paid: Callable[[bytes], bool]) -> Facts:
+def spend_facts(
+    spend: Spend, paid: Sequence[SpendOutput], has_paid: Callable[[bytes], bool], refusals: Sequence[str]
+) -> Facts:
     """Return a draft's amounts and warnings. `paid` are the outputs for the payees, who may be the wallet itself."""
     unusual, paid_sats = Unusual.of(spend, ()), sum(output.amount_sats for output in paid)
     payments = [
@@ -59,7 +61,7 @@ def spend_facts(spend: Spend, paid: Sequence[SpendOutput], has_paid: Callable[[b
         "fee_sats": spend.fee_sats,
         "rate_kvb": spend.fee_sats * 1000 // spend.most_vsize,
         "change_sats": spend.change_sats + spend.sent_sats - paid_sats,
-        "warnings": list(unusual.lines()),
+        "warnings": [*unusual.lines(), *refusals],
         **{name: value for name, value in unusual.facts().items() if name != "replaces"},
     }
 

@@ -12,6 +12,7 @@ from cluster.admin.answered import Answered
 from cluster.admin.draft_facts import blocked_scripts, facts_once_approved, known_payees, needs_of
 from cluster.admin.facts import called
 from cluster.admin.forbidden_outputs import ForbiddenOutput, forbidden_output
+from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import Refused, UsageError
@@ -35,6 +36,7 @@ class DraftWeighed(Struct, frozen=True):
         signed_s: when the node signed the same payment from other coins, or 0.
         earlier_fee_sats: the fee of the transaction that a fee bump replaces.
         forbidden: the first payee for whom the policy refuses the draft, if one alone is the reason.
+        refusals: the warnings about who has refused one of its payees before.
     """
 
     needs: dict[str, Any]
@@ -43,6 +45,7 @@ class DraftWeighed(Struct, frozen=True):
     signed_s: int
     earlier_fee_sats: int
     forbidden: ForbiddenOutput | None = None
+    refusals: tuple[str, ...] = ()
 
 
 class PayeeKnown(Struct, frozen=True):
@@ -137,6 +140,7 @@ def answer_request(
         _duplicate_signed_s(answered(), subject),
         earlier_fee_sats,
         None if profile is None else forbidden_output(profile, facts_once_approved(judge, subject, now)),
+        refusals=refusals_of_draft(node, judge, subject, now),
     )
 
 

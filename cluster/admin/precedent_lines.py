@@ -11,6 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from cluster.admin.dates import local_date
+from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
@@ -26,6 +27,7 @@ from cluster.protocol.requests.precedents import (
 from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, people_in, refusals_in, repeat_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.judgement import Judge, Replies
 from policy.profile.wording import place, sats
 from taproot import Spend, SpendOutput
 
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
     from cluster.signer.node.node import Node
     from cluster.signer.node.ticket import Ticket
 
-__all__ = ["precedents_at_approver", "precedents_at_node"]
+__all__ = ["precedents_at_approver", "precedents_at_node", "refusals_of_draft"]
 
 _MAX_REPEATS, _MAX_OPEN = 3, 16
 
@@ -70,6 +72,16 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     codes[node.roster.name_of(node.me)] = ticket.judgement.reports
     screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms)
     return [*screen.refusals(known.refused.to_show(subject, wall_ms)), *screen.repeats(earlier)]
+
+
+def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
+    """Return the warnings about refusals of a draft's payees. No verdict exists yet, so all are from own records."""
+    refused = node.signing.tickets.precedents.refused
+    if not (known := list(refused.to_show(draft, now.wall_ms))):
+        return ()
+    reports = judge.judge(draft, Replies(refusals=refused.concerning(draft)), now).reports
+    screen = _Screen(draft.spend, node.roster, node.me, {node.roster.name_of(node.me): reports}, now.wall_ms)
+    return tuple(screen.refusals(known))
 
 
 def precedents_at_approver(person: Person, view: RequestView, answered: Answered, wall_ms: int) -> list[str]:

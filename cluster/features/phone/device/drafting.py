@@ -8,6 +8,7 @@ from functools import partial
 from cluster.admin.draft_facts import known_payees, needs_of
 from cluster.admin.draft_verbs import DraftWeighed
 from cluster.admin.facts import called
+from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.errors import ClusterError
 from cluster.features.phone.device.drafts import Drafts, Shown, bump_unverified
 from cluster.features.phone.device.first_device import Facts, FirstDevice
@@ -90,6 +91,7 @@ class Drafting(Drafts):
             if payee is None
             else OwnPayments(self.journal, wallet.wallet_id).duplicate_signed_s(payee, spend),
             earlier_fee_sats,
+            refusals=refusals_of_draft(node.node, node.judge, subject, now),
         )
 
     def _check_cancel(self, subject: Subject, drafted: Drafted) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from cluster.admin.draft_facts import spend_facts
 from cluster.admin.draft_verbs import DraftWeighed
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, payment_facts
 from cluster.features.phone.device.host import Journal
@@ -39,6 +39,7 @@ class Shown:
     """The draft on the owner's screen. `subject` is None for a cancellation that needs no transaction.
 
     `to` and `name` are the address and name to remember. `is_sweep` is True if the owner chose to send all funds.
+    `refusals` are the screen's warnings about earlier refusals.
     """
 
     wallet: Wallet
@@ -47,6 +48,7 @@ class Shown:
     to: str = ""
     name: str = ""
     is_sweep: bool = False
+    refusals: tuple[str, ...] = ()
 
 
 class Drafts(ABC):
@@ -178,8 +180,18 @@ class Drafts(ABC):
         return {**self._show(shown, (), self._weigh(shown)), "on_chain": shown.subject is not None}
 
     async def _prepare_confirmation(self, shown: Shown, at_ms: int) -> None:
-        """Remember a draft's payee, and whether it sends all funds. Raise Refused if the wallet was frozen since."""
-        self._weigh(shown)
+        """Remember a draft's payee, and whether it sends all funds.
+
+        Raise Refused if the wallet was frozen since the review, and StateError if that lacked a refusal.
+        """
+        weighed = self._weigh(shown)
+        if weighed is not None and not set(weighed.refusals) <= set(shown.refusals):
+            error = StateError(
+                "somebody has refused this payee, so nothing was started; review the payment again",
+                code="stale-draft",
+            )
+            error.facts = {"problem": "refused"}
+            raise error
         sweep_txid = shown.subject.spend.txid if shown.subject and shown.is_sweep else b""
         await OwnPayments(self.journal, shown.wallet.wallet_id).add(shown.to, shown.name, sweep_txid, at_ms)
 
@@ -214,13 +226,13 @@ class Drafts(ABC):
 
     def _show(self, shown: Shown, paid: Sequence[SpendOutput], weighed: DraftWeighed | None) -> Facts:
         """Return what the page shows of a checked draft, which can be confirmed from now on."""
-        facts = outline(shown)
+        facts, refusals = outline(shown), () if weighed is None else weighed.refusals
         if shown.subject is not None:
             known = [] if weighed is None else weighed.paid_before
-            facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known)
+            facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known, refusals)
         if weighed is not None:
             facts["needs"] = weighed.needs
-        return {**facts, "spend": self._offer(shown)}
+        return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}
 
 
 def bump_unverified() -> Refused:

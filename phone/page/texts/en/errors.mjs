@@ -42,6 +42,7 @@ export default {
   "error.wallet-moved": "This wallet has been moved. Receive into the wallet that replaces it.",
   "error.wallet-unsafe": "No invoice was created. A stolen device still has a key share of this wallet.",
   "error.wallet-frozen": "This wallet is frozen, so nothing was sent. “Freeze and recover” in Settings shows who froze it, and until when.",
+  "error.stale-draft.refused": "Somebody has refused a payment to this payee, so nothing was started. Go back and review it again to see who.",
   "error.stale-draft": "This screen is out of date. If you confirmed it before, look at the history first. Otherwise go back and try again.",
   "error.draft-mismatch": "Warning: {first} prepared a different payment than you asked for. Nothing was sent. It may be hacked, so freeze the wallet in Settings.",
   "error.outcome-unknown": "There was no confirmation from {first}. The payment may have started, so look at the history before you send it again.",
