@@ -29,6 +29,9 @@ from policy.budget.clock import SLACK_MS, peers_agree
 ASK_EVERY_MS = 20_000
 """How often a node with an untrusted clock asks its peers."""
 
+REPEAT_AFTER_MS = 500
+"""The pause before a query is repeated, so that peers that start together cause one repeat."""
+
 ANSWER_EVERY_MS = 5_000
 """The shortest interval between replies to one run (boot id) of a peer."""
 
@@ -69,6 +72,7 @@ class ClockHandler:
         self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._asked_ms: int | None = None
         self._attempts = 0
+        self._repeat_at_ms: int | None = None
         self.ages = AgeHandler(me, boot_id, wallets)
 
     def receive(self, message: Message, turn: Turn) -> None:
@@ -81,6 +85,7 @@ class ClockHandler:
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
                 self._answer(inner, inner.body.attempt, turn)
+                self._repeat_for(inner.header.sender, turn)
         elif isinstance(inner.body, ClockReply):
             self._receive(inner.header.sender, inner.body, turn)
 
@@ -88,6 +93,20 @@ class ClockHandler:
         reply = ClockReply(query.header.sender, query.header.boot_id, attempt, turn.now.wall_ms)
         for coordinator in turn.coordinators:
             turn.send(Kind.CLOCK_SAID, coordinator, reply)
+
+    def _repeat_for(self, peer: bytes, turn: Turn) -> None:
+        """Send the open query again soon if a peer that has not answered it turns up, as after a later start.
+
+        It keeps its number, so that no peer can void the replies that are on their way.
+        """
+        is_missing = self._asked_ms is not None and peer not in self._clocks(turn.now)
+        if is_missing and self._repeat_at_ms is None:
+            self._repeat_at_ms = turn.now.monotonic_ms + REPEAT_AFTER_MS
+
+    def _ask(self, turn: Turn) -> None:
+        self._repeat_at_ms = None
+        for coordinator in turn.coordinators:
+            turn.send(Kind.CLOCK_ASK, coordinator, ClockAsk(self._attempts))
 
     def _receive(self, peer: bytes, reply: ClockReply, turn: Turn) -> None:
         """Save the time that a peer reports, unless it answers an outdated query."""
@@ -102,7 +121,7 @@ class ClockHandler:
                 # Close the query, so that a reply delayed for days matches nothing.
                 self._attempts += 1
             self._reports.clear()
-            self._asked_ms = None
+            self._asked_ms = self._repeat_at_ms = None
             return False
         if self._agreed(turn):
             return True
@@ -110,13 +129,14 @@ class ClockHandler:
         if due and self._groups():
             self._asked_ms = turn.now.monotonic_ms
             self._attempts += 1
-            for coordinator in turn.coordinators:
-                turn.send(Kind.CLOCK_ASK, coordinator, ClockAsk(self._attempts))
+            self._ask(turn)
+        elif self._repeat_at_ms is not None and self._repeat_at_ms <= turn.now.monotonic_ms:
+            self._ask(turn)
         return False
 
     def due(self) -> int | None:
         """Return the time of the next query on the monotonic clock, or None."""
-        return None if self._asked_ms is None else self._asked_ms + ASK_EVERY_MS
+        return None if self._asked_ms is None else self._repeat_at_ms or self._asked_ms + ASK_EVERY_MS
 
     def confirm(self, turn: Turn, *, by_peers: bool) -> int:
         """Accept the wall clock as correct, and return how many ms this advanced the clock that budgets use."""

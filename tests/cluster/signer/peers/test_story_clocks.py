@@ -50,6 +50,28 @@ def test_before_there_is_a_wallet_all_others_must_agree() -> None:
     assert world.run(lambda: not in_doubt(world), ms=60_000)
 
 
+def test_nodes_that_start_one_after_another_agree_as_soon_as_the_last_is_there() -> None:
+    world = PolicedWorld(FRIENDS, 3, 5)
+    for name in world.node_names:
+        world.stop(name)
+    for name in world.node_names:
+        world.restart(name)
+        world.run(ms=2_000)
+    assert not any(in_doubt(world, name) for name in world.node_names)
+
+
+def test_a_peer_that_keeps_asking_voids_no_answer() -> None:
+    world = made()
+    liar = Liar(world)
+    attempt = liar.attempt
+    for life in range(3):
+        assert liar.answered(liar.asked("node2", life=bytes([life]) * 16))
+        world.run(ms=1_000)
+    liar.said("node1", attempt=attempt)
+    liar.said("node2", attempt=attempt)
+    assert not in_doubt(world)
+
+
 def test_a_node_that_is_alone_asks_nobody() -> None:
     world = PolicedWorld(FRIENDS, 1, 1)
     world.restart("node0")
