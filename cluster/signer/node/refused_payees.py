@@ -40,6 +40,7 @@ class RefusedPayees:
     def __init__(self) -> None:
         self._by_party: dict[bytes, dict[bytes, RefusalRecord]] = {}
         self._overflows: dict[bytes, RefusalRecord] = {}
+        self._payees: dict[tuple[bytes, bytes], frozenset[bytes]] = {}  # by party and PSBT
 
     def apply(self, record: RefusalRecord) -> None:
         """Apply a new or replayed record."""
@@ -48,8 +49,10 @@ class RefusedPayees:
             return
         kept = self._by_party.setdefault(record.party, {})
         if record.psbt_id not in kept and len(kept) >= MAX_REFUSALS:
-            del kept[_oldest(kept).psbt_id]
+            oldest = _oldest(kept).psbt_id
+            del kept[oldest], self._payees[record.party, oldest]
         kept[record.psbt_id] = record
+        self._payees[record.party, record.psbt_id] = frozenset(dict(record.payments))
 
     def needs(self, record: RefusalRecord) -> bool:
         """Return True if start-up must replay this record."""
@@ -87,20 +90,23 @@ class RefusedPayees:
         """Return the refusals, however old, of any payee of a request."""
         if not self._by_party:
             return ()
-        payees = frozenset(payee for payee, _ in payments_in(subject.spend))
-        hits = [(record, payees.intersection(dict(record.payments))) for record in self._records()]
+        payees = frozenset(dict(payments_in(subject.spend)))
+        hits = list(self._covering(payees))
         hits += [(record, payees) for record in self._overflows.values()]
         return tuple(EarlierRefusal(r.party, r.said_at_ms, r.policy_ms, hit) for r, hit in hits if hit)
 
     def to_show(self, subject: Subject, wall_ms: int) -> Iterator[PayeeRefused]:
         """Yield the recent refusals of other requests that paid a payee of this one."""
-        for record in self._records():
+        for record, _ in self._covering(frozenset(dict(payments_in(subject.spend)))):
             if record.request_id != subject.request_id and record.said_at_ms > wall_ms - WARNS_MS:
                 refusal = PayeeRefused.among(subject.spend, record.payments, record.party, record.said_at_ms)
                 yield from () if refusal is None else (refusal,)
 
-    def _records(self) -> Iterator[RefusalRecord]:
-        return (record for kept in self._by_party.values() for record in kept.values())
+    def _covering(self, payees: frozenset[bytes]) -> Iterator[tuple[RefusalRecord, frozenset[bytes]]]:
+        """Yield the refusals of any of these payees. The work does not grow with the size of the others."""
+        for (party, psbt_id), refused in self._payees.items():
+            if common := payees & refused:
+                yield self._by_party[party][psbt_id], common
 
 
 def _oldest(kept: dict[bytes, RefusalRecord]) -> RefusalRecord:
