@@ -12,7 +12,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import HOURS, awaits_chain
 
 __all__ = ["after_rejection", "approval_rows", "people_in", "spend_rows", "spend_rows_of", "status_rows"]
 
@@ -56,6 +56,8 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
     if request.state == "open" and awaits_chain(request.codes):
         status = f"waiting for {lacking_view(request.codes)}; `assent status` says why"
+    if request.state == "open" and HOURS in request.codes:
+        status = "waiting for the days and hours in which the policy allows it"
     if request.state == "open" and UNPROVEN in request.codes:
         status = "waiting for its peers to confirm this node's records; `assent status` names them"
     if request.payment_progress:

@@ -46,7 +46,7 @@ from policy.explaining.budgets import Budget, assumed, bar, budgets
 from policy.explaining.verdict import Explained, explain, explained
 from policy.judging.granting import GrantLeft, left_of, until
 from policy.judging.grants import Grant
-from policy.judging.judge import judge as judged
+from policy.judging.opening_hours import judge_open
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 from policy.profile.spend_words import describe
@@ -111,12 +111,13 @@ def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> Verdic
     if profile is None:
         text = "this node has no policy, so it refuses everything: `assent policy set FILE`"
         return VerdictShown(*facts, decision="refuse", codes=["policy-none"], reasons=[], lines=[text])
-    request_facts = judge.facts(subject, node.signing.tickets.words(ticket, now.wall_ms), now)
+    replies = node.signing.tickets.words(ticket, now.wall_ms)
+    request_facts = judge.facts(subject, replies, now)
     last_chain = ticket.judgement.chain
     if request_facts.chain_unknown is not None and last_chain is not None and not ticket.live:
         # Oracles are asked only about open requests.
         request_facts = replace(request_facts, chain=last_chain, chain_unknown=None)
-    verdict = judge.with_channels(judged(profile, request_facts), subject)
+    verdict = judge.with_channels(judge_open(profile, request_facts, replies.open_until_ms), subject)
     return VerdictShown(
         *facts,
         decision=verdict.outcome.name.lower(),

@@ -17,13 +17,14 @@ from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.notes import read_note
+from cluster.protocol.requests.report_codes import delay_end_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import State, Ticket
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, OWNER_NO, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, HOURS, OWNER_NO, awaits_chain
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
@@ -77,13 +78,15 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
         "balance": chain and BalanceUsed(chain.balance_sats, chain.is_lower_bound, chain.from_oracles),
         "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
         "asked_because": asked_because(profile, facts) if asks else [],
-        **_waits(ticket.judgement, judge.budget_time(now)),
+        **_waits(ticket.judgement, judge.budget_time(now), now.wall_ms),
     }
 
 
-def _waits(judgement: Judgement, policy_ms: int) -> dict[str, object]:
+def _waits(judgement: Judgement, policy_ms: int, wall_ms: int) -> dict[str, object]:
     waits: dict[str, object] = {}
-    if judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
+    if HOURS in judgement.codes and (ends_ms := delay_end_in(judgement.reports)):
+        waits["wait_ms"] = max(0, ends_ms - wall_ms)  # a delay may follow the start of the hours
+    elif judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
         waits["wait_ms"] = max(0, judgement.wait_until_ms - policy_ms)
     if (wait := judgement.role_wait) is not None and wait.left_ms:
         waits |= {"awaited_roles": list(wait.roles), "awaited_ms": wait.left_ms}

@@ -25,7 +25,7 @@ from policy.profile.profile import Clause, Profile
 from policy.profile.setting import Setting
 from policy.profile.windows import Per, Velocity
 from policy.profile.wording import remaining, sats
-from policy.verdict import Reason
+from policy.verdict import Outcome, Reason
 
 Advise = Callable[[Look], str]
 
@@ -167,6 +167,8 @@ def _when(budget: Budget) -> str:
 
 def _condition(look: Look) -> str:
     """Return advice for a spend that fails a tier's condition: what the condition requires, and its line."""
+    if (look.reason.tag, look.reason.outcome, look.reason.line) == (tags.HOURS, Outcome.WAIT, 0):
+        return "wait until then; all checks run again"
     clause, tier = look.clause, look.tier
     if clause is None or tier is None:
         return "change the spend, or change that condition"

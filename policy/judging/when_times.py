@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 from policy.judging.condition import CHAIN, LIMITS, WHEN, Condition, Said, at_least, flag, ordered, typed
 from policy.judging.facts import ChainFacts, CoinFacts, Facts
+from policy.judging.tags import HOURS
 from policy.profile.profile import Profile
 from policy.profile.read_values import Context, need_zone, read_hours, read_unit, read_words
 from policy.profile.tree import Node, ProfileError, need_text
@@ -31,7 +32,8 @@ def _local(profile: Profile, facts: Facts) -> datetime | str:
         return NO_CLOCK
     if facts.clock.in_doubt:
         return IN_DOUBT
-    return datetime.fromtimestamp(facts.clock.now_ms // 1000, UTC).astimezone(profile.zone.tz)
+    now_ms = facts.calendar_ms or facts.clock.now_ms
+    return datetime.fromtimestamp(now_ms // 1000, UTC).astimezone(profile.zone.tz)
 
 
 def _days(wanted: Words, profile: Profile, facts: Facts) -> Said:
@@ -148,7 +150,7 @@ TIMES = (
         typed(Words, _days), ordered(Words, lambda a, b: a.words <= b.words),
     ),
     Condition(
-        "hours", "policy-hours", "the time of day is in this range", "09:00-17:00", _CLOCK, read_hours,
+        "hours", HOURS, "the time of day is in this range", "09:00-17:00", _CLOCK, read_hours,
         typed(Hours, _hours), ordered(Hours, Hours.within),
     ),
     Condition(

@@ -300,7 +300,7 @@ class Profile:
     def _destinations(self) -> Iterator[Destinations]:
         """All destination sets used by this profile or its base."""
         yield from self.lists.values()
-        yield from (clause.value for clause in self._clauses if isinstance(clause.value, Destinations))
+        yield from (clause.value for clause in self.clauses if isinstance(clause.value, Destinations))
         if self.rescue is not None:
             yield self.rescue.to
         if self.base is not None:
@@ -309,7 +309,7 @@ class Profile:
     @property
     def windows(self) -> Iterator[Window]:
         """All velocity windows of this profile and its base."""
-        counted = (clause.value for clause in self._clauses)
+        counted = (clause.value for clause in self.clauses)
         yield from (rule.window for rule in (*(self.velocity or ()), *counted) if isinstance(rule, Velocity))
         if self.base is not None:
             yield from self.base.windows
@@ -317,7 +317,7 @@ class Profile:
     @property
     def client_names(self) -> frozenset[str]:
         """The names of the clients that this profile or its base refers to."""
-        asking = (clause.value for clause in self._clauses if clause.key == "asked_by")
+        asking = (clause.value for clause in self.clauses if clause.key == "asked_by")
         names = frozenset(name for value in asking if isinstance(value, Words) for name in value.words)
         names |= frozenset() if self.intents is None else self.intents.devices
         return names if self.base is None else names | self.base.client_names
@@ -325,7 +325,7 @@ class Profile:
     @property
     def condition_keys(self) -> frozenset[str]:
         """The keys of all conditions that this profile or its base uses."""
-        mine = frozenset(clause.key for clause in self._clauses)
+        mine = frozenset(clause.key for clause in self.clauses)
         return mine if self.base is None else mine | self.base.condition_keys
 
     @property
@@ -333,19 +333,19 @@ class Profile:
         """True if this profile or its base has a rule on the wallet's balance."""
         return (
             any(self.value(setting) is not None for setting in (AMOUNT_SHARE, AMOUNT_KEEP))
-            or any(clause.key in _BALANCE_KEYS for clause in self._clauses)
+            or any(clause.key in _BALANCE_KEYS for clause in self.clauses)
             or (self.base is not None and self.base.reads_balance)
         )
 
     @property
     def has_client_budgets(self) -> bool:
         """True if this profile or its base has a limit per requesting client, which a new client starts afresh."""
-        rules = (*(self.velocity or ()), *(clause.value for clause in self._clauses))
+        rules = (*(self.velocity or ()), *(clause.value for clause in self.clauses))
         has_own = any(isinstance(rule, Velocity) and rule.per is Per.INITIATOR for rule in rules)
         return has_own or (self.base is not None and self.base.has_client_budgets)
 
     @property
-    def _clauses(self) -> list[Clause]:
+    def clauses(self) -> list[Clause]:
         """All conditions of this profile's rules, excluding its base."""
         rules: tuple[Deny | Tier, ...] = (*self.deny, *self.tiers)
         clauses = [clause for rule in rules for clause in (*rule.clauses, *rule.unless)]

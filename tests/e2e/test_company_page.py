@@ -96,6 +96,7 @@ def creates_the_enterprise(page):
         shutil.copy(public, page.root / "members" / f"{name}.json")
     for start in ("roster build", "roster accept", "run"):
         page.types(start)
+    page.until("status --json", "treasury", r'"clock_in_doubt": ?false')
     findings = page.types("doctor", 3)["treasury"]
     assert re.findall(r"(?m)^\S.{20}", findings) == ["the anchor is on the "], findings
     keygen = page.begins("keygen")
@@ -112,9 +113,9 @@ def creates_the_enterprise(page):
 
 
 def next_working_day(now_s):
-    """Return the seconds until ten in Berlin on the first working day that is over 24 hours away."""
+    """Return the seconds until ten in Berlin on the first Monday to Thursday that is over 24 hours away."""
     day = datetime.fromtimestamp(now_s, ZoneInfo("Europe/Berlin")).replace(hour=10) + timedelta(days=2)
-    while day.weekday() > 4:
+    while day.weekday() > 3:
         day += timedelta(days=1)
     return day.timestamp() - now_s
 
@@ -146,6 +147,13 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     assert "still needed: the owner of security must" in page.types("approve ID", WAITS)["operations"]
     page.until("pending", "security", "still needed: the owner of security must")
     assert "still needed: the policy's delay ends" in page.types("approve ID --number", WAITS)["security"]
+    # The nodes next look at it in the evening, so it waits for the morning, and for the delay once more.
+    page.let_pass(12 * HOUR_S)
+    for node in ("treasury", "operations", "security", "audit"):
+        page.until("explain ID", node, "(?s)status: waiting for the days and hours.*wait until then")
+    page.let_pass(9 * HOUR_S + 60)
+    for node in ("treasury", "operations", "security", "audit"):
+        page.until("explain ID", node, "status: waiting for the policy's delay")
     page.let_pass(2 * HOUR_S + 60)
     chain.see(r"block \d+: ")
     page.until(page.take("payments")[0], "desk", r"confirmed.* 300_000_000sat")

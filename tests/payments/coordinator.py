@@ -27,7 +27,7 @@ from taproot import SignedTransaction
 NODES = ("approve", "ask", "withhold", "refuse", "unproven refusal", "delay", "unreachable")
 """How a request is answered. With `withhold` and `unproven refusal` the nodes sign, and the client is not told."""
 
-_DECISIONS = {"ask": Decision.ASK, "refuse": Decision.REFUSE, "delay": Decision.WAIT}
+_DECISIONS = {"ask": Decision.ASK, "refuse": Decision.REFUSE, "delay": Decision.WAIT, "night": Decision.WAIT}
 
 
 @dataclass
@@ -151,7 +151,8 @@ class Connection:
             return
         view.state = StatusState.REFUSED if nodes in ("refuse", "unproven refusal") else StatusState.OPEN
         if nodes in _DECISIONS:
+            codes = ("policy-hours", f"delay-until-{now_ms // 1000 + 3600}") if nodes == "night" else ()
             verdict = Verdict(
-                _DECISIONS[nodes], (), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), view.asked.expires_at_ms
+                _DECISIONS[nodes], codes, NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), view.asked.expires_at_ms
             )
             view.nodes = {node.identity: NodeView("online", verdict) for node in self._party.roster.nodes}

@@ -31,6 +31,11 @@ STATUSES = {
     "it is unsigned for a day": ("failed", "expired", lambda h: (h.pay(env=ASK), h.wait(24))),
     "it has no evidence for a day": ("failed", "expired", lambda h: (h.pay(env=SILENT), h.wait(24))),
     "it is delayed for a week": ("failed", "expired", lambda h: (h.pay(env=Env("delay")), h.wait(7 * 24))),
+    "it waits for the policy's hours, when a longer request would be refused": (
+        "failed",
+        "expired",
+        lambda h: (h.pay(env=Env("night")), h.wait(24)),
+    ),
     "another client takes its coin": (
         "failed",
         "conflict",

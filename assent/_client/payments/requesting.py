@@ -25,6 +25,7 @@ from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.report_codes import delay_end_in, wait_in
 from cluster.protocol.requests.subject import Subject
+from policy.judging.tags import HOURS
 
 __all__ = [
     "CommandSigner",
@@ -141,12 +142,13 @@ def needs_a_week(payment: Payment, attempt: Attempt, codes: Collection[str]) -> 
 
     An approval expires with its request, so people should be shown only the request that outlives the wait.
     """
-    can_extend = _may_extend(payment, attempt) and not (attempt.is_delayed or attempt.record.offline)
+    can_extend = _may_extend(payment, attempt, codes) and not (attempt.is_delayed or attempt.record.offline)
     return can_extend and (wait_in(codes) is not None or delay_end_in(codes) is not None)
 
 
-def _may_extend(payment: Payment, attempt: Attempt) -> bool:
-    return payment.record.kind is not PaymentKind.INVOICE and attempt.life_ms is None
+def _may_extend(payment: Payment, attempt: Attempt, codes: Collection[str]) -> bool:
+    """Return True if a longer request may replace this one. Outside a policy's hours it would be refused."""
+    return payment.record.kind is not PaymentKind.INVOICE and attempt.life_ms is None and HOURS not in codes
 
 
 def without_unproven_refusal(error: ClusterError) -> ClusterError:
@@ -164,9 +166,10 @@ def store_verdicts(
         (answer.decision == "wait" and has_judged(answer.codes)) or wait_in(answer.codes) is not None
         for answer in answers
     )
+    codes = [code for answer in answers if answer.decision == "wait" for code in answer.codes]
     if answers:
         ledger.index.store_verdicts(
-            attempt.txid, answers, is_delayed=is_delayed and _may_extend(payment, attempt)
+            attempt.txid, answers, is_delayed=is_delayed and _may_extend(payment, attempt, codes)
         )
 
 

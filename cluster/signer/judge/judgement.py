@@ -163,8 +163,8 @@ class Replies(Struct, frozen=True):
     peers: PeerReplies = PeerReplies()
     refusals: tuple[EarlierRefusal, ...] = ()
     """The rejections of any request to a payee of this spend."""
-    is_waiting: bool = False
-    """The node has judged the request before, and it is still open."""
+    open_until_ms: int = 0
+    """When the request expires, if the node has judged it before and it is still open."""
 
 
 NO_REPLIES = Replies()

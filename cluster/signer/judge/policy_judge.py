@@ -66,6 +66,7 @@ from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
+from policy.judging.opening_hours import judge_open
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
@@ -157,7 +158,7 @@ class PolicyJudge(Timekeeper):
 
     def _judge_again_at_ms(self, result: PolicyJudgement, facts: Facts, now: Now) -> int | None:
         """Return the time on the policy clock at which the next of a judgement's delays or refusals ends, or None."""
-        ends = [] if result.wait_until_ms is None else [result.wait_until_ms + self._ahead_ms]
+        ends = [ms + self._ahead_ms for ms in (result.wait_until_ms, result.opens_ms) if ms is not None]
         if result.role_wait is not None and result.role_wait.left_ms:
             ends.append(self.budget_time(now) + result.role_wait.left_ms)
         if result.outcome is Outcome.ASK:
@@ -218,8 +219,8 @@ class PolicyJudge(Timekeeper):
 
             if (waiting := waiting_payment(profile, facts)) is not None:
                 return waiting
-        result = self.with_channels(judge(profile, facts), subject)
-        if replies.is_waiting and result.outcome is Outcome.REFUSE and _may_pass_later(profile, facts, now):
+        result = self.with_channels(judge_open(profile, facts, replies.open_until_ms), subject)
+        if result.outcome is Outcome.REFUSE and _may_pass_later(profile, facts, replies, now):
             text = f"{tags.CHAIN_FRESH}: this node's clock is not confirmed yet; see `assent status`"
             return Judgement(Decision.WAIT, (tags.CHAIN_FRESH,), profile.digest, (text,))
         decision = Decision(int(result.outcome))
@@ -394,9 +395,10 @@ class PolicyJudge(Timekeeper):
         self._books.add(record, wallet_id)
 
 
-def _may_pass_later(profile: Profile, facts: Facts, now: Now) -> bool:
+def _may_pass_later(profile: Profile, facts: Facts, replies: Replies, now: Now) -> bool:
     """Return True if only an untrusted clock makes the policy refuse. A refusal would outlast the restart."""
-    if facts.clock is None or not facts.clock.in_doubt:
+    if not replies.open_until_ms or facts.clock is None or not facts.clock.in_doubt:
         return False
     confirmed = ClockReading(max(facts.clock.now_ms, now.wall_ms), in_doubt=False)
-    return judge(profile, replace(facts, clock=confirmed)).outcome is not Outcome.REFUSE
+    later = judge_open(profile, replace(facts, clock=confirmed), replies.open_until_ms)
+    return later.outcome is not Outcome.REFUSE

@@ -66,7 +66,7 @@ from cluster.signer.node.precedents import Precedents
 from cluster.signer.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.waits import Waits
 from policy.judging.rescuing import is_rescue
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import HOURS, WAIT, awaits_chain
 from taproot import OutPoint
 
 if TYPE_CHECKING:
@@ -208,9 +208,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
         owner = reply.word if reply is not None and is_valid else None
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
-        return Replies(
-            owner, people, wait, peers, self.precedents.refused.concerning(ticket.subject), is_waiting
-        )
+        refusals = self.precedents.refused.concerning(ticket.subject)
+        return Replies(owner, people, wait, peers, refusals, ticket.expires_at_ms if is_waiting else 0)
 
     def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
         """Return True if an approver's latest reply is the rejection of an ended request, which `people` lacks."""
@@ -235,7 +234,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Return True if the judgement imposes a delay that has not started yet."""
         judgement = ticket.judgement
         is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
-        waits = is_delayed or judgement.role_wait is not None
+        waits = (is_delayed and HOURS not in judgement.codes) or judgement.role_wait is not None
         return waits and self._waits.start_of(ticket.subject.spend_id, ticket) is None
 
     def unsent_notices(self, ticket: Ticket) -> tuple[str, ...]:
@@ -379,6 +378,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Apply a stored verdict to its request. A refusal marks the request refused and counts as a failure."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
+        if entry.decision == Decision.WAIT and HOURS in entry.codes and WAIT not in entry.codes:
+            self._waits.stop(entry.spend_id, ticket.request_id)  # see `policy.judging.opening_hours`
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
             return
         ticket.state = State.REFUSED

@@ -1,0 +1,159 @@
+"""A request that waits outlasts the hours in which the policy signs nothing, and gains nothing by that."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+from msgspec.structs import replace
+from profiles.shipped import shipped, texts
+from worlds.policed import FRIENDS, PolicedWorld
+from worlds.spends import STRANGER
+
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.intents import sign_intent
+from cluster.protocol.requests.report_codes import delay_end_in
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+DAY_MS = 86_400_000
+SUPPLIER = min(shipped("enterprise/base").lists["suppliers"].scripts)
+DAYS = {"wed": 20, "thu": 21, "fri": 22, "sat": 23, "sun": 24, "mon": 25}
+ASKS = "{ask: {people: {treasurer: 1}}}"
+NIGHT = "deny: [{name: night, when: {hours: 19:00-07:00}}]\n"
+
+
+def at(text):
+    day, hour, minute = text.replace(":", " ").split()
+    moment = datetime(2027, 1, DAYS[day], int(hour), int(minute), tzinfo=ZoneInfo("Europe/Berlin"))
+    return int(moment.timestamp()) * 1000
+
+
+def policy(then, more=NIGHT, when=""):
+    return FRIENDS.replace("approve", then).replace("own]", f"own]{when}") + more + "zone: Europe/Berlin\n"
+
+
+class Office(PolicedWorld):
+    clients = ("client", "desk")
+
+    def __init__(self, text=""):
+        people = {"ann": ("treasurer",), "ben": ("treasurer",), "sue": ("security",)}
+        people |= dict.fromkeys(("dora", "emil"), ("board",))
+        super().__init__(text or texts("enterprise/base").text, *((2, 3) if text else (3, 5)), people=people)
+        self.payee = STRANGER if text else SUPPLIER
+        self.wallet = self.make_wallet()
+        self.run(ms=10_000)
+
+    def name_nodes(self):
+        return ("treasury", "operations", "security", "audit", "cold")[: self.n]
+
+    def _roster(self):
+        roster = super()._roster()
+        return replace(roster, nodes=tuple(replace(node, role=node.name) for node in roster.nodes))
+
+    def is_signed_by(self, *times):
+        for time in times:
+            self.advance(at(time) - self.now.wall_ms)
+            self.run(ms=25_000)
+        return self.view.final is not None
+
+    def pays(self, time, days=6):
+        self.advance(at(time) - self.now.wall_ms)
+        self.run(ms=1_000)
+        coin, sats = Coin(OutPoint(self.entropy(), 0), 400_000_000, WalletPath(0, 0)), 300_000_000
+        paying = {"coins": [coin], "payments": [Payment(self.payee, sats)], "change": WalletPath(1, 0)}
+        signer = MessageSigner(self.seats["desk"].identity, self.roster.cluster_id, bytes(16))
+        meant = self.wallet.wallet_id, coin.outpoint, ((self.payee, sats),)
+        life = {"made_at_ms": at(time), "expires_at_ms": at(time) + days * DAY_MS}
+        intent = sign_intent(signer, *meant, max_fee_sats=500, nonce=self.entropy(), **life)
+        psbt = build_psbt(self.wallet.public, fee_sats=500, **paying)
+        self.view = self.request(self.wallet, psbt, intent=intent, life_ms=days * DAY_MS)
+        self.run(ms=5_000)
+        return self
+
+    def reply(self, *people, yes=True):
+        for person in people:
+            self.says(person, self.view.subject.request_id, yes)
+        self.run(ms=5_000)
+
+    @property
+    def verdict(self):
+        verdicts = (node.verdict for node in self.view.nodes.values() if node.verdict)
+        return max(verdicts, key=lambda verdict: verdict.decision)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_enterprise_payment_waits_over_the_weekend_and_its_delay_runs_in_working_hours(restarts):
+    office = Office().pays("fri 18:50")
+    assert not office.is_signed_by("fri 20:51", "sun 12:00")
+    for name in office.node_names if restarts else ():
+        office.restart(name)
+    assert not office.is_signed_by("sun 12:05")
+    office.reply("ann", "ben")
+    assert (office.verdict.decision, delay_end_in(office.verdict.codes)) == (Decision.WAIT, at("mon 9:00"))
+    assert not office.is_signed_by("mon 6:59", "mon 7:00", "mon 8:59")
+    assert office.is_signed_by("mon 9:01")
+
+
+def test_approvals_that_lapse_over_the_weekend_are_given_again():
+    office = Office().pays("fri 18:00")
+    office.reply("ann", "ben")
+    assert not office.is_signed_by("fri 20:01", "mon 7:00", "mon 9:01")
+    assert "people-0-of-2-treasurer" in office.verdict.codes
+    office.reply("ann", "ben")
+    assert office.is_signed_by()
+
+
+def test_it_can_be_cancelled_at_night():
+    office = Office().pays("wed 18:00")
+    office.reply("ann", "ben")
+    assert not office.is_signed_by("wed 20:01")
+    office.reply("sue", yes=False)
+    assert "policy-wait-cancelled" in office.verdict.codes
+    assert not office.is_signed_by("thu 7:00", "thu 9:01")
+
+
+def test_a_request_that_would_expire_first_is_refused():
+    office = Office().pays("fri 18:00", days=2)
+    assert not office.is_signed_by("fri 20:01")
+    assert office.verdict.codes == ("policy-deny",)
+
+
+def test_a_new_request_is_refused_at_night():
+    assert Office(policy(ASKS)).pays("wed 19:00").verdict.codes == ("policy-deny",)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [policy(ASKS), policy(ASKS, "", ", hours: 07:00-19:00")],
+    ids=["deny rule", "tier"],
+)
+def test_an_approval_at_night_is_signed_in_the_morning(text):
+    office = Office(text).pays("wed 18:00")
+    assert not office.is_signed_by("wed 23:00")
+    office.reply("ann")
+    assert not office.is_signed_by("thu 6:59")
+    assert office.is_signed_by("thu 7:00")
+
+
+def test_a_delay_that_outlasts_the_night_runs_on():
+    office = Office(policy("{ask: {people: {treasurer: 1}}, wait: {delay: 24h}}")).pays("wed 10:00")
+    assert not office.is_signed_by("wed 23:00")
+    office.reply("ann")
+    assert not office.is_signed_by("thu 7:00", "thu 9:59")
+    assert office.is_signed_by("thu 10:01")
+
+
+def test_a_rejection_stands_although_the_tier_of_the_morning_asks_nobody():
+    by_day = "  - {name: day, when: {pays_only: [friends, own]}, then: approve}\n"
+    office = Office(policy(ASKS, by_day, ", hours: 19:00-07:00")).pays("wed 23:00")
+    office.reply("ann", yes=False)
+    assert not office.is_signed_by("thu 7:00")
+
+
+def test_a_rule_that_freezes_at_night_still_does():
+    office = Office(policy(ASKS, NIGHT.replace("}}", "}, then: freeze}"))).pays("wed 18:00")
+    assert not office.is_signed_by("wed 23:00")
+    office.reply("ann")
+    assert office.node("treasury").judge.frozen(office.wallet.wallet_id)
