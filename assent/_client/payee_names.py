@@ -14,7 +14,8 @@ from typing import TypeVar
 from assent._client.session import ClientSession
 from assent.node import Node
 from cluster.admin.late_replies import why_unnamed
-from cluster.errors import ClusterError, PeerError, UsageError
+from cluster.devices.client import Client
+from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
@@ -22,7 +23,14 @@ from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.wallets.charter import Charter
 from policy.profile.wording import shown
 
-__all__ = ["check_names", "learn_from_cluster", "learn_from_own_node", "with_learned_names"]
+__all__ = [
+    "check_at_cluster",
+    "check_names",
+    "labelled",
+    "learn_from_cluster",
+    "learn_from_own_node",
+    "with_learned_names",
+]
 
 T = TypeVar("T")
 
@@ -73,20 +81,50 @@ def learn_from_own_node(datadir: DataDir, charter: Charter, labels: Labels) -> W
     return lambda name: _why_not_at_own_node(datadir, charter, name)
 
 
+def labelled(labels: Labels, typed: Sequence[str]) -> list[tuple[str, str]]:
+    """Return each label in `typed` with its address."""
+    return [(text, address) for text in typed for address in labels.addresses_named(text)]
+
+
 def check_names(datadir: DataDir, charter: Charter, labels: Labels, typed: Sequence[str]) -> None:
-    """Raise UsageError if a label in `typed` pays another address than the payee of that name, as this device's node
-    knows it. A supplier may have changed its address because the old one was lost or stolen.
+    """Act as `check_at_cluster` for the labels in `typed`, but ask this device's node, which needs no passphrase."""
+    if named := labelled(labels, typed):
+        _check(named, _names_at_own_node(datadir, charter), labels, is_local=True)
+
+
+def check_at_cluster(
+    client: ClientSession,
+    charter: Charter,
+    labels: Labels,
+    named: Sequence[tuple[str, str]],
+    *,
+    is_local: bool = True,
+) -> None:
+    """Raise UsageError for a name and an address if t nodes have signed that the name is another address's.
+
+    A supplier may have changed its address because the old one was lost or stolen. Without a coordinator this passes,
+    as a payment may be stored meanwhile. `is_local` is False if the error goes to another device.
     """
-    labelled = [(text, it) for text in typed for it in labels.addresses_named(text) if not labels.is_own(it)]
-    names = _names_at_own_node(datadir, charter) if labelled else {}
-    for text, old in labelled:
-        added = [address for address, name in names.items() if name.casefold() == text.casefold()]
-        if added and old not in added:
-            raise UsageError(
-                f"the nodes' payee {text} has the address {added[0]}, but this device gives that name to "
-                f'{shown(old, 100)}; if the payee has moved, run `assent label {shown(old, 100)} ""` and pay again',
-                code="ambiguous-payee",
-            )
+    if named:
+        with suppress(AuthenticationError, PeerError):
+            _check(named, _fetch(client).payees.book.added_names(charter), labels, is_local=is_local)
+
+
+def _check(
+    named: Sequence[tuple[str, str]], names: Mapping[str, str], labels: Labels, *, is_local: bool
+) -> None:
+    addresses = {name.casefold(): address for address, name in names.items()}
+    for name, old in named:
+        new = addresses.get(name.casefold())
+        if new is None or names.get(old, "").casefold() == name.casefold() or labels.is_own(old):
+            continue
+        advice = "pay that address, or give this payee another name"
+        if is_local and old in labels.addresses_named(name):
+            advice = f'pay that address; to pay it by name, first run `assent label {shown(old, 100)} ""`'
+        raise UsageError(
+            f"the nodes' payee {shown(name, 100)} is not {shown(old, 100)} but {new}; {advice}",
+            code="payee-name-taken",
+        )
 
 
 def _own_node(datadir: DataDir) -> Node:
@@ -108,12 +146,17 @@ def _why_not_at_own_node(datadir: DataDir, charter: Charter, name: str) -> str:
 
 def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> WhyNot:
     """Fetch the proposals from a coordinator, and label their payees. Raise PeerError if none can be reached."""
+    device = _fetch(client)
+    _store(device.payees.book.added_names(charter), labels)
+    return lambda name: why_unnamed(device.payees.book, name, charter, device.roster, now().wall_ms)
+
+
+def _fetch(client: ClientSession) -> Client:
     with client.line() as connection:
         device = connection.client
         connection.send(device.refresh_payees(now(), os.urandom(32)))
         connection.wait(lambda: device.payees.is_loaded(device.coordinator), _LOOK_S)
-    _store(device.payees.book.added_names(charter), labels)
-    return lambda name: why_unnamed(device.payees.book, name, charter, device.roster, now().wall_ms)
+    return device
 
 
 def _store(names: Mapping[str, str], labels: Labels) -> None:

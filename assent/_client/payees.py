@@ -50,8 +50,8 @@ class PayeeList:
     payees: tuple[Payee, ...] = ()
     invoice: str = ""
     warnings: tuple[str, ...] = ()
-    places: Mapping[bytes, str] = field(default_factory=dict, compare=False)
-    """Where each payee's script was first given, such as a file's name and line."""
+    places: Mapping[tuple[bytes, int], str] = field(default_factory=dict, compare=False)
+    """Where each script and amount was first given, such as a file's name and line."""
 
 
 def read_payees(
@@ -82,7 +82,7 @@ def read_payees(
     listed, warnings = read_batch(batch, network) if batch else ([], [])
     entries = [*_typed_entries(arguments, network, labels), *listed]
     payees = _checked(entries, network, labels, everything=everything)
-    places = {entry.script: entry.where for entry in reversed(entries)}
+    places = {(entry.script, entry.sats or 0): entry.where for entry in reversed(entries)}
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
 
 

@@ -15,6 +15,7 @@ from assent._client.payments.order import Intending, Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo, PaymentResult
+from assent._client.payments.screening import screen_plan
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.waiting import has_service
 from assent.events import Event, Level
@@ -85,6 +86,7 @@ def preview_order(command: PaymentCommand, order: Order) -> Preview:
             raise
         command.wallet.progress(PreviewRepeats(str(paid)))
         plan = _previewed_plan(command, replace(order, again=True))
+    screen_plan(command.unlock(), command.wallet, plan, has_rows=False)
     return preview_plan(command.unlock(), command.wallet, plan)
 
 

@@ -15,6 +15,7 @@ from assent._client.intents import (
     verify_intent_file,
     write_intent_file,
 )
+from assent._client.payee_names import check_at_cluster, labelled
 from assent._client.payees import read_payees
 from assent._client.state import SyncedWallet
 from assent._client.values import coin_of, duration_s, intended_payment
@@ -128,6 +129,8 @@ def intent_make(
                     "another unused intent names the same coin, so only one can be paid", Level.WARNING
                 )
             outpoint, max_fee_sats = outpoint or drafted, max_fee_sats or fee_sats
+        charter, labels = command.wallet.known.wallet.charter, command.wallet.labels
+        check_at_cluster(command.unlock(), charter, labels, labelled(labels, (*payees, *named)))
         signed = make_intent(
             command.unlock(), command.wallet, outpoint, payments, max_fee_sats=max_fee_sats, life_s=life_s
         )

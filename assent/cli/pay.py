@@ -17,7 +17,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo
 from assent._client.payments.unstored import invoice_bill, reading_bill
-from assent._client.signing.forbidden import forbidden_scripts
+from assent._client.signing.forbidden import name_row
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
@@ -26,7 +26,7 @@ from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_optio
 from assent.cli.money.paying import paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
-from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError, one_line
+from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels
 from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import Network, OutPoint
@@ -205,7 +205,7 @@ def _read_bill(
         asked = read_with_names(call, command, partial(read, network, command.wallet.labels), typed)
         order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
     command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
-    command.checks_payees = has_file and len(order.outputs) > 1
+    command.has_rows = has_file
     return asked, order
 
 
@@ -278,8 +278,7 @@ def _naming_forbidden(asked: PayeeList) -> Iterator[None]:
     try:
         yield
     except Refused as error:
-        if (scripts := forbidden_scripts(error)) and (where := asked.places.get(scripts[0])):
-            error.args = (one_line(f"{where}: {error}; nobody was paid, so pay the others without it"),)
+        name_row(error, asked.places)
         raise
 
 

@@ -20,7 +20,9 @@ from assent._client.payments.plan import Plan, commit
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo
+from assent._client.payments.screening import screen_plan
 from assent._client.payments.starting import PaymentPlanner
+from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.phone.allowance import Allowance
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
@@ -42,10 +44,14 @@ from policy.profile.wording import sats
 from taproot import least_sats
 from taproot.invoices import is_lightning
 
-__all__ = ["MAX_OPEN", "DeviceInstructions"]
+__all__ = ["MAX_OPEN", "DeviceInstructions", "DraftRows"]
 
 MAX_OPEN = 20
 """How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
+
+
+class DraftRows(DraftTransfer, frozen=True):
+    """A transfer whose payees are the rows of a file. Another device receives it as a plain `DraftTransfer`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +115,7 @@ class DeviceInstructions:
                     quotes.append(FeeQuote(within, attempt.fee_sats, attempt.rate_kvb))
         return FeeQuotes(tuple(quotes))
 
-    def confirm(self, wallet: SyncedWallet, device: str, token: bytes, authority: Authority) -> Accepted:
+    def confirm(self, wallet: SyncedWallet, device: str, token: bytes, client: ClientSession) -> Accepted:
         """Sign and store the draft with this token, if it is unchanged. A replay only repeats the answer."""
         # A coordinator that replays a request must not get a signed refusal of a payment that was started.
         if (started := wallet.ledger.index.load(token)) is not None and is_own(started.record, device):
@@ -121,6 +127,9 @@ class DeviceInstructions:
             with _naming(wallet, device, plan.payment.id):
                 if plan.attempt is not None and device != HERE:
                     self._allowance.check(wallet, device)
+                has_rows = isinstance(draft.wish, DraftRows) or len(plan.payment.outputs) > 1
+                screen_plan(client, wallet, plan, has_rows=has_rows)
+                authority = Authority.of(client, wallet.ledger.wallet_id)
                 plan = _store(wallet, device, plan, draft.wish, authority)
             if plan.attempt is not None:
                 self._allowance.add(device, plan.attempt)

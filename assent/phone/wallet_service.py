@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 
 from assent._client.addresses.addresses import hand_out_address
 from assent._client.addresses.lanes import lane_for_newcomer
-from assent._client.payments.authority import Authority
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -222,7 +221,8 @@ class PhoneWalletService:
         device: str,
         wish: _Instructing,
     ) -> Result:
-        self._look_at_other_clients(wallet)
+        if self.roster.has_had_several_clients:
+            look_at_other_clients(self._session(wallet), wallet)
         match wish:
             case payloads.DraftTransfer():
                 return self._instructions.draft_payment(wallet, device, wish)
@@ -230,18 +230,17 @@ class PhoneWalletService:
                 return self._instructions.draft_cancel(wallet, device, wish)
             case payloads.DraftBump():
                 return self._instructions.draft_bump(wallet, device, wish)
-        authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
+        client = self._session(wallet)
         try:
-            return self._instructions.confirm(wallet, device, wish.token, authority)
+            return self._instructions.confirm(wallet, device, wish.token, client)
         except ClusterError as error:
             return reports.failed(error)
 
-    def _look_at_other_clients(self, wallet: SyncedWallet) -> None:
+    def _session(self, wallet: SyncedWallet) -> ClientSession:
         party = wallet.ledger.party
-        if party is not None and self.roster.has_had_several_clients:
-            with wallet.ledger.locked():
-                client = ClientSession(self.progress, party, self.keys, wallets_of_client(party))
-            look_at_other_clients(client, wallet)
+        assert party is not None  # the service runs on a client
+        with wallet.ledger.locked():
+            return ClientSession(self.progress, party, self.keys, wallets_of_client(party))
 
     def _take_address(self, wallet: SyncedWallet, device: str, wish: payloads.TakeAddress) -> Result:
         """Hand out an address once for each token, so that replays cannot use up the gap limit."""

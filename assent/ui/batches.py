@@ -7,6 +7,7 @@ from typing import Self
 
 from assent._client.batch import Entry
 from assent._client.payees import Payee, uploaded_payees
+from assent._client.signing.forbidden import name_row
 from assent.ui.acts import Batch
 from assent.ui.seats import Facts
 from cluster.admin.forbidden_outputs import ForbiddenOutput
@@ -49,23 +50,28 @@ class Rows:
         outputs = {(output.script_pubkey, output.amount_sats): output for output in spend.outputs}
         return [outputs[payee.script, payee.sats] for _, payee in self.rows]
 
-    def refusal(self, forbidden: ForbiddenOutput) -> Refused:
-        """Return the error that names the row of an output which this device's policy forbids."""
+    def refusal(self, error: Refused) -> Refused:
+        """Return an error that names the row which the nodes forbid, or `error` if it is about none."""
+        places = {(payee.script, payee.sats): entry.where for entry, payee in reversed(self.rows)}
+        return Refused(str(error), code="row-forbidden") if name_row(error, places) else error
+
+    def facts(self, forbidden: ForbiddenOutput | None) -> Facts:
+        """Return each row's line and name, in the order of `outputs_in`, and the warnings.
+
+        A row that this device's policy forbids is only a warning, since the other nodes may be a quorum.
+        """
+        rows = [{"line": entry.line, "name": payee.name} for entry, payee in self.rows]
+        refused = [] if forbidden is None else [self._warning(forbidden)]
+        return {"rows": rows, "file_warnings": [*refused, *self.warnings]}
+
+    def _warning(self, forbidden: ForbiddenOutput) -> str:
         paid = bytes.fromhex(forbidden.script), forbidden.sats
         entry, payee = next(row for row in self.rows if (row[1].script, row[1].sats) == paid)
         whom = shown(payee.name, 60) or self._address(payee)
-        error = Refused(
+        return (
             f"{entry.where}: this device's rules do not allow {sats(payee.sats)} to {whom} "
-            f"({shown(forbidden.reason, 200)}); correct or delete that row",
-            code="row-forbidden",
+            f"({shown(forbidden.reason, 200)}); correct or delete that row, unless enough other nodes allow it"
         )
-        error.facts = {"field": "file"}
-        return error
-
-    def facts(self) -> Facts:
-        """Return each row's line and name, in the order of `outputs_in`, and the reader's warnings."""
-        rows = [{"line": entry.line, "name": payee.name} for entry, payee in self.rows]
-        return {"rows": rows, "file_warnings": list(self.warnings)}
 
     def _address(self, payee: Payee) -> str:
         return script_to_address(payee.script, self.network) or ""

@@ -14,7 +14,6 @@ from assent._client.addresses.addresses import NewAddress, new_address
 from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
-from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.plan import Plan
@@ -173,8 +172,7 @@ class OwnService:
         if party.need_roster().has_had_several_clients:
             look_at_other_clients(client, wallet)
             self._others[wallet.ledger.wallet_id] = time.time(), wallet.others
-        authority = Authority.of(client, wallet.ledger.wallet_id)
-        accepted = self._instructions.confirm(wallet, HERE, token, authority)
+        accepted = self._instructions.confirm(wallet, HERE, token, client)
         plan = self._instructions.stored_plan(wallet, HERE, token)
         if not has_service(wallet):
             wallet.locks.release(plan.payment.id)

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
+from assent.phone.instructions import DraftRows
 from assent.ui.acts import Batch, GetBatchFees
 from assent.ui.batches import Rows
 from assent.ui.node_seat import NodeSeat
@@ -19,7 +20,7 @@ from assent.ui.payees import Payees
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_verbs import DraftWeighed, WeighDraft
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, StateError
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
@@ -43,17 +44,20 @@ class Paying(Drafts):
         super().__init__(notes, is_relayed=is_relayed)
         self.service, self.node, self._payees = service, node, payees
         self._drafts: dict[str, Shown] = {}
+        self._rows: dict[str, Rows] = {}
 
     def pay(self, draft_id: str, owner: Owner) -> Facts:
         """Confirm a draft once. That is also the owner's approval, at this device's node, of exactly that PSBT."""
         if (shown := self._drafts.pop(draft_id, None)) is None:
             raise StateError("this draft is out of date; enter the payment again", code="stale-draft")
-        name, subject = shown.wallet.charter.name, shown.subject
+        name, subject, rows = shown.wallet.charter.name, shown.subject, self._rows.pop(draft_id, None)
         asyncio.run(self._prepare_confirmation(shown, time.time_ns() // 1_000_000))
         try:
             answer = self.service.call(name, payloads.ConfirmDraft(shown.drafted.token), owner)[1]
         except RelayError as error:
             raise PeerError(f"{error}; it may have started anyway", code="outcome-unknown") from None
+        except Refused as error:
+            raise (error if rows is None else rows.refusal(error)) from None
         payment_id = expect(answer, payloads.Accepted).payment.id
         if subject is None or self.node is None:
             return {"id": "", "payment": payment_id}
@@ -72,7 +76,7 @@ class Paying(Drafts):
         if isinstance(act, GetBatchFees):
             return await self._quote(wallet, rows.payees())
         note = form_text(act.note, "note", MAX_NOTE_CHARS)
-        wish = payloads.DraftTransfer(
+        wish = DraftRows(
             rows.payees(), note, rate_kvb=form_rate(act.rate), within=act.within, again=act.again
         )
         try:
@@ -82,11 +86,11 @@ class Paying(Drafts):
         if shown.subject is None:  # an equal batch is on the network
             return {**outline(shown), "spend": ""}
         paid, weighed = rows.outputs_in(shown.subject.spend), self._weigh(shown)
-        if weighed is not None and weighed.forbidden is not None:
-            raise rows.refusal(weighed.forbidden)
         # The node also knows of a single row that it has signed, as after a file was corrected and chosen again.
         paid_s = max(shown.drafted.paid_s, 0 if weighed is None else weighed.signed_s)
-        return {**self._show(shown, paid, weighed), **rows.facts(), "note": note, "paid_s": paid_s}
+        facts = self._show(shown, paid, weighed) | rows.facts(None if weighed is None else weighed.forbidden)
+        self._rows[str(facts["spend"])] = rows
+        return {**facts, "note": note, "paid_s": paid_s}
 
     def _wallet(self, name: str) -> Wallet:
         return self.service.wallet(name)
@@ -120,5 +124,7 @@ class Paying(Drafts):
         self._drafts[draft_id] = shown
         with suppress(KeyError, RuntimeError):  # another request has changed the drafts meanwhile
             while len(self._drafts) > _MOST_DRAFTS:
-                del self._drafts[next(iter(self._drafts))]
+                oldest = next(iter(self._drafts))
+                self._rows.pop(oldest, None)
+                del self._drafts[oldest]
         return draft_id

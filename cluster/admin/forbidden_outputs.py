@@ -1,11 +1,11 @@
-"""Finds the payee of a batch that a node's policy forbids, so that a front end can name its row.
+"""Finds the row of a batch that is refused even alone, by one node's policy or in dry runs at all nodes.
 
-Unlike `policy.judging.forbidden`, whose findings go to other devices, this also counts the row's amount.
+No node reports that row to other devices: one batch of rising amounts would then reveal its limits.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,7 +16,10 @@ from policy.profile.profile import Profile
 from policy.verdict import Outcome
 from taproot import SpendOutput
 
-__all__ = ["ForbiddenOutput", "forbidden_output"]
+__all__ = ["ForbiddenOutput", "forbidden_output", "payee_tags", "refused_alone"]
+
+_MOST_PARTS = 48
+"""The most parts of a batch that one search judges. One row among 2,000 takes 23, and dry runs are limited."""
 
 _ABOUT_A_PAYEE = (
     "policy-amount", "policy-deny", "policy-destination", "policy-freeze", "policy-output-",
@@ -33,22 +36,38 @@ class ForbiddenOutput(Struct, frozen=True):
     reason: str
 
 
+def payee_tags(codes: Iterable[str]) -> set[str]:
+    """Return those codes of a refusal that one payee or its amount can have caused."""
+    return {tag for tag in codes if tag == "policy-tier" or tag.startswith(_ABOUT_A_PAYEE)}
+
+
+def refused_alone(
+    outputs: Sequence[SpendOutput], why_refused: Callable[[Sequence[SpendOutput]], str]
+) -> tuple[SpendOutput, str] | None:
+    """Return an output that is refused even alone, with the reason. `why_refused` returns "" for a part that passes."""
+    # The largest come first, since many parts may be refused only for their sum.
+    parts = [sorted(outputs, key=lambda output: -output.amount_sats)] if outputs else []
+    for _ in range(_MOST_PARTS):
+        if parts and (why := why_refused(part := parts.pop())):
+            if len(part) == 1:
+                return part[0], why
+            parts += [part[len(part) // 2 :], part[: len(part) // 2]]
+    return None
+
+
 def forbidden_output(profile: Profile, facts: Facts) -> ForbiddenOutput | None:
-    """Return the first output for which the policy refuses a spend, or None if no single one is why."""
+    """Return an output for which the policy refuses a spend, or None if no single one is why."""
     whole = judge(profile, facts)
-    tags = {tag for tag in whole.codes if tag == "policy-tier" or tag.startswith(_ABOUT_A_PAYEE)}
+    tags = payee_tags(whole.codes if whole.outcome is Outcome.REFUSE else ())
 
-    def search(outputs: Sequence[SpendOutput]) -> Iterator[ForbiddenOutput]:
+    def why_refused(outputs: Sequence[SpendOutput]) -> str:
         reasons = judge(profile, _paying_only(facts, outputs)).reasons
-        why = [reason.text for reason in reasons if reason.outcome is Outcome.REFUSE and reason.tag in tags]
-        if why and len(outputs) == 1:
-            yield ForbiddenOutput(outputs[0].script_pubkey.hex(), outputs[0].amount_sats, why[0])
-        elif why:  # halving keeps a node from judging 2,000 rows one by one
-            yield from search(outputs[: len(outputs) // 2])
-            yield from search(outputs[len(outputs) // 2 :])
+        return next((it.text for it in reasons if it.outcome is Outcome.REFUSE and it.tag in tags), "")
 
-    paid = facts.spend.outputs_to_others
-    return next(search(paid), None) if whole.outcome is Outcome.REFUSE and tags and paid else None
+    if not tags or (found := refused_alone(facts.spend.outputs_to_others, why_refused)) is None:
+        return None
+    output, reason = found
+    return ForbiddenOutput(output.script_pubkey.hex(), output.amount_sats, reason)
 
 
 def _paying_only(facts: Facts, outputs: Sequence[SpendOutput]) -> Facts:

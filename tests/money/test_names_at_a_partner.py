@@ -36,7 +36,7 @@ def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_lab
         assert ACME in str(pay()["payment"])
         add_acme(home.world, OTHER)
         error = pay("--key", "next", fails=2)["error"]
-        assert error["code"] == "ambiguous-payee"
+        assert error["code"] == "payee-name-taken"
         assert OTHER in partner.said + str(error)
         partner("label", ACME, "")
         assert OTHER in str(pay("--key", "next")["payment"])

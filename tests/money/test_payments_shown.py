@@ -9,6 +9,7 @@ from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, script_of
 
 import assent
+from assent._client.session import ClientSession
 from assent.cli.commands import run
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
@@ -74,13 +75,16 @@ def test_the_export_tells_the_front_ends_apart(make):
     with assent.Wallet.open("client", passphrase="correct horse") as wallet:
         paid = wallet.pay(TWO, 10_000, key="bill", fee="2sat/vB").payment
     assert (paid.origin, paid.front_end) == ("terminal", "python")
-    with pocket.program() as (wallet, authority):
+    with pocket.program() as (wallet, _):
         wallet.sync()
         dashboard = DeviceInstructions()
         drafted = dashboard.draft_payment(
             wallet, HERE, DraftTransfer((Payee(THREE, 10_000),), rate_kvb=2_000)
         )
-        dashboard.confirm(wallet, HERE, drafted.token, authority)
+        client = ClientSession(
+            print, wallet.ledger.party, pocket.world.keys["client"], wallet.ledger.client_wallets()
+        )
+        dashboard.confirm(wallet, HERE, drafted.token, client)
     pocket("pay", THREE, "10_000sat", *NOW)
     pocket("export", "--out", "books.csv")
     rows = csv.DictReader(Path("books.csv").read_text(encoding="utf-8-sig").splitlines())

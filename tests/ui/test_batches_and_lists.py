@@ -118,11 +118,9 @@ def test_a_batch_is_reviewed_row_by_row_and_paid_once(page, pocket):
         (f"Ben,{BEN},eight", "invalid-amount"),
         (f"Ben,{BEN},8", "dust-output"),
         (f"Ada,{ADA},6000", "repeated-row"),
-        (f"Mallory,{THIEF},8000", "row-forbidden"),
-        (f"Ben,{BEN},5000001", "row-forbidden"),
     ],
 )
-def test_a_wrong_or_forbidden_row_is_named_in_one_line_and_nothing_changes(page, pocket, row, code):
+def test_a_wrong_row_is_named_in_one_line_and_nothing_changes(page, pocket, row, code):
     before = pocket("payments")["payments"]
     said = page("draft-batch", **file_of(f"Ada,{ADA},6000", row, f"Eve,{STRANGER},300"))
     assert (said["code"], said["field"]) == (code, "file")
@@ -130,16 +128,25 @@ def test_a_wrong_or_forbidden_row_is_named_in_one_line_and_nothing_changes(page,
     assert pocket("payments")["payments"] == before and not pocket.node.pool
 
 
+@pytest.mark.parametrize("row", [f"Mallory,{THIEF},8000", f"Ben,{BEN},5000001"])
+def test_a_row_that_this_node_forbids_is_named_in_the_review_and_left_to_the_quorum(page, pocket, row):
+    before = pocket("payments")["payments"]
+    draft = page("draft-batch", **file_of(f"Ada,{ADA},6000", row, f"Eve,{STRANGER},300"))
+    [warning] = draft["file_warnings"]
+    assert warning.startswith("pay.csv, line 3: ") and "\n" not in warning and draft["spend"]
+    assert pocket("payments")["payments"] == before and not pocket.node.pool
+
+
 @pytest.mark.parametrize(("sats", "rate"), [(3_000_000, ""), (90_000, "101")])
 def test_no_row_is_blamed_for_the_total_or_the_fee(page, sats, rate):
     draft = page("draft-batch", **file_of(f"Ada,{ADA},{sats}", f"Ben,{BEN},{sats}"), rate=rate)
-    assert draft["needs"]["own"] == "refuse"
+    assert (draft["needs"]["own"], draft["file_warnings"]) == ("refuse", [])
 
 
 def test_the_last_row_of_the_largest_batch_is_named(page):
     rows = [f"Payee {n},{address(n + 10)},1000" for n in range(MAX_PAYEES - 1)]
-    said = page("draft-batch", **file_of(*rows, f"Mallory,{THIEF},1000"))
-    assert said["error"].startswith(f"pay.csv, line {MAX_PAYEES + 1}: ") and "Mallory" in said["error"]
+    [said] = page("draft-batch", **file_of(*rows, f"Mallory,{THIEF},1000"))["file_warnings"]
+    assert said.startswith(f"pay.csv, line {MAX_PAYEES + 1}: ") and "Mallory" in said
 
 
 @pytest.mark.parametrize(

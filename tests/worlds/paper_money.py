@@ -137,8 +137,14 @@ class Pocket:
         self.asked, self.said = 0, ""
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
         patch.setattr("assent._client.signing.signing.ask", self._ask)
+        self._skip_coordinator(patch)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
         patch.setattr("assent._client.payments.waiting.LOOK_EVERY_S", 0.01)
+
+    def _skip_coordinator(self, patch: pytest.MonkeyPatch) -> None:
+        """Do not wait for the answers that come before a payment is stored, since no coordinator listens."""
+        patch.setattr("assent._client.payee_names._LOOK_S", 0)
+        patch.setattr("assent._client.signing.forbidden._refusals", lambda *_: {})
 
     def _ask(
         self,

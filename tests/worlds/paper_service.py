@@ -70,6 +70,9 @@ class ServedPocket(Pocket):
         self._replace_sockets(patch)
         self._replace_clocks(patch)
 
+    def _skip_coordinator(self, patch: pytest.MonkeyPatch) -> None:
+        """Skip nothing: this one has a coordinator."""
+
     def _divert(self, envelope: Envelope) -> list[Envelope]:
         if envelope.addressee == "client":
             self._inbox.append(envelope)

@@ -12,7 +12,6 @@ from assent._client.coordinator import require_coordinator
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
-from assent._client.payments.drafting import read_payment
 from assent._client.payments.errors import stop_error
 from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.frozen_coins import find_frozen_coins
@@ -22,6 +21,7 @@ from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.requesting import collect_signatures
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult, outcome_of, payment_info
+from assent._client.payments.screening import screen_plan
 from assent._client.payments.standing import consequence
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.summary import report_plan
@@ -36,7 +36,6 @@ from assent._client.payments.waiting import (
     next_steps,
 )
 from assent._client.session import ClientSession
-from assent._client.signing.forbidden import check_not_forbidden
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
 from cluster.protocol.records.payments import PaymentKind
@@ -60,7 +59,7 @@ class PaymentCommand:
         payment_id: the payment that the command is about, once that is known.
         only_follows: the user did not choose this wallet, so the command starts no on-chain payment in it.
         bill: what the command is to pay, once that is read. It decides the outcome of an error without a payment.
-        checks_payees: a dry run comes first, so that a new payment with a forbidden payee is not stored.
+        has_rows: the payees come from a file, so a new payment with a forbidden one is not stored.
     """
 
     wallet: SyncedWallet
@@ -70,7 +69,8 @@ class PaymentCommand:
     payment_id: bytes | None = None
     only_follows: bool = False
     bill: Order | None = None
-    checks_payees: bool = False
+    has_rows: bool = False
+    _is_screened: bool = False
     _was_broadcast: bool | None = None
     _is_again: bool = False
     _retried_id: bytes = b""
@@ -217,12 +217,9 @@ class PaymentCommand:
             self.unlock(), self.wallet, self.wallet.ledger.state()
         ):
             plan = replace(plan, revision=-1)
-        if self.checks_payees and plan.is_new and plan.attempt is not None:
-            self.checks_payees = False  # the nodes allow few dry runs, and a new plan has the same payees
-            subject = read_payment(
-                self.wallet, plan.attempt.psbt, plan.attempt.leaf, intent=plan.intent.given
-            )
-            check_not_forbidden(self.unlock(), subject)
+        if plan.is_new and not self._is_screened:
+            screen_plan(self.unlock(), self.wallet, plan, has_rows=self.has_rows)
+            self._is_screened = True  # the nodes allow few dry runs, and a new plan has the same payees
         authority = Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
         plan = commit(
             self.wallet, plan, planner, authority, was_shown=self.confirm is not None, only_summary=True

@@ -1,23 +1,25 @@
-"""Reads from the nodes' verdicts which payees of a refused batch their policies refuse at any amount."""
+"""Reads from the nodes' verdicts which payees of a refused batch their policies forbid."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import dry_run
+from cluster.admin.forbidden_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
-from cluster.errors import Refused
+from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import outputs_in
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import OWNER_NO, PERSON_NO, WAIT_CANCELLED
-from policy.profile.wording import place
+from policy.profile.wording import place, sats
 from taproot import SpendOutput
 
-__all__ = ["check_not_forbidden", "forbidden_error", "forbidden_outputs", "forbidden_scripts"]
+__all__ = ["check_not_forbidden", "forbidden_error", "forbidden_outputs", "forbidden_scripts", "name_row"]
 
 _FACT = "forbidden_scripts"
+_SATS_FACT = "forbidden_sats"
 
 _MAX_NAMED = 3
 
@@ -29,13 +31,27 @@ def forbidden_error(refusing: str, outputs: Sequence[SpendOutput], advice: str) 
     named = ", ".join(place(output) for output in outputs[:_MAX_NAMED])
     more = f" and {len(outputs) - _MAX_NAMED} more" if len(outputs) > _MAX_NAMED else ""
     text = f"refused by {refusing}: {named}{more} may not be paid at any amount{advice}"
+    return _naming(text, outputs)
+
+
+def _naming(text: str, outputs: Sequence[SpendOutput]) -> Refused:
     error = Refused(text, code="refused-by-nodes")
     error.facts[_FACT] = [output.script_pubkey.hex() for output in outputs]
+    error.facts[_SATS_FACT] = [output.amount_sats for output in outputs]
     return error
 
 
+def name_row(error: Refused, places: Mapping[tuple[bytes, int], str]) -> bool:
+    """Start an error's text with the place of its first forbidden script and amount. Return False if it has none."""
+    scripts, amounts = forbidden_scripts(error), error.facts.get(_SATS_FACT)
+    where = places.get((scripts[0], amounts[0])) if scripts and isinstance(amounts, list) else None
+    if where:
+        error.args = (one_line(f"{where}: {error}; nobody was paid, so correct it or leave it out"),)
+    return bool(where)
+
+
 def forbidden_scripts(error: Refused) -> list[bytes]:
-    """Return the scripts of the outputs that `forbidden_error` was given, or nothing for another error."""
+    """Return the scripts of the outputs that an error names as forbidden, or nothing for another error."""
     scripts = error.facts.get(_FACT)
     return [bytes.fromhex(script) for script in scripts] if isinstance(scripts, list) else []
 
@@ -51,23 +67,52 @@ def forbidden_outputs(view: SigningView) -> list[SpendOutput]:
     return _named_by_enough(view.subject, codes)
 
 
-def check_not_forbidden(client: ClientSession, subject: Subject) -> None:
-    """Raise `forbidden_error` if a dry run shows forbidden payees. Without answers, the request itself will tell."""
-    replies = dry_run(client, subject)[0].said
-    codes = {key: reply.codes for key, reply in replies.items() if reply.decision == Decision.REFUSE}
+def check_not_forbidden(
+    client: ClientSession, subject: Subject, paying_only: Callable[[Sequence[SpendOutput]], Subject]
+) -> None:
+    """Raise Refused if dry runs show an output that so many nodes refuse even alone that the others are no quorum.
+
+    `paying_only` drafts a part of the payment. Without answers, the request itself will tell.
+    """
+    codes, paid = _refusals(client, subject), subject.spend.outputs_to_others
+    tags = {key: payee_tags(each) for key, each in codes.items()}
+    name_of = client.party.need_roster().name_of
+    is_unlisted = any("policy-destination" in each for each in codes.values())
+    advice = (
+        "; to allow a payee, run `assent policy allow ADDRESS --name WHO` on a node" if is_unlisted else ""
+    )
     if outputs := _named_by_enough(subject, codes):
-        roster = client.party.need_roster()
-        refusing = ", ".join(sorted(roster.name_of(key) for key, each in codes.items() if outputs_in(each)))
-        is_unlisted = any("policy-destination" in each for each in codes.values())
-        advice = "; to allow a payee, run `assent policy allow ADDRESS --name WHO` on a node"
-        raise forbidden_error(refusing, outputs, advice if is_unlisted else "")
+        refusing = ", ".join(sorted(name_of(key) for key, each in codes.items() if outputs_in(each)))
+        raise forbidden_error(refusing, outputs, advice)
+
+    def why_refused(part: Sequence[SpendOutput]) -> str:
+        said = codes if len(part) == len(paid) else _refusals(client, paying_only(part), codes)
+        same = {key: both for key in tags if (both := tags[key].intersection(said.get(key, ())))}
+        if not _leaves_no_quorum(subject, same):
+            return ""
+        reasons = sorted({tag for each in same.values() for tag in each})
+        return f"refused by {', '.join(sorted(map(name_of, same)))} ({', '.join(reasons)})"
+
+    if found := refused_alone(paid, why_refused):
+        output, why = found
+        raise _naming(f"{why}: {sats(output.amount_sats)} to {place(output)}{advice}", [output])
+
+
+def _refusals(
+    client: ClientSession, subject: Subject, awaited: Collection[bytes] = ()
+) -> dict[bytes, Sequence[str]]:
+    replies = dry_run(client, subject, awaited)[0].said
+    return {key: reply.codes for key, reply in replies.items() if reply.decision == Decision.REFUSE}
+
+
+def _leaves_no_quorum(subject: Subject, nodes: Collection[bytes]) -> bool:
+    return bool(nodes) and not subject.possible_without(subject.wallet.charter.participants(nodes))
 
 
 def _named_by_enough(subject: Subject, codes: Mapping[bytes, Sequence[str]]) -> list[SpendOutput]:
     named = {key: outputs_in(each) for key, each in codes.items()}
 
     def is_forbidden(output: SpendOutput) -> bool:
-        nodes = [key for key, indexes in named.items() if output.index in indexes]
-        return bool(nodes) and not subject.possible_without(subject.wallet.charter.participants(nodes))
+        return _leaves_no_quorum(subject, [key for key, indexes in named.items() if output.index in indexes])
 
     return list(filter(is_forbidden, subject.spend.outputs_to_others))

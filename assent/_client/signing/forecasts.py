@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Collection
 
 from msgspec import Struct
 
@@ -41,23 +42,25 @@ def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, .
     return forecasts, trouble
 
 
-def dry_run(client: ClientSession, subject: Subject) -> tuple[DryRunVerdicts, str]:
-    """Act as `forecast`, but return the replies as the nodes sent them."""
+def dry_run(
+    client: ClientSession, subject: Subject, awaited: Collection[bytes] = ()
+) -> tuple[DryRunVerdicts, str]:
+    """Act as `forecast`, but return the replies as the nodes sent them. Wait only for `awaited`, if given."""
     trial, trouble = DryRunVerdicts(subject), ""
     try:
         with client.line() as connection:
             trial, step = connection.client.start_trial(subject, now(), os.urandom(32))
             connection.send(step)
-            connection.wait(lambda: _all_answered(connection, trial), _ANSWER_S)
+            connection.wait(lambda: _all_answered(connection, trial, awaited or trial.nodes), _ANSWER_S)
     except (AuthenticationError, PeerError) as error:
         trouble = str(error)
     return trial, trouble
 
 
-def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
-    """Return True once all nodes have answered the dry run, not counting nodes that are reported to be offline."""
+def _all_answered(connection: ClientConnection, trial: DryRunVerdicts, nodes: Collection[bytes]) -> bool:
+    """Return True once `nodes` have answered the dry run, not counting nodes that are reported to be offline."""
     reported = connection.client.cluster.nodes
-    expected = {node for node in trial.nodes if node not in reported or reported[node].reach == "online"}
+    expected = {node for node in nodes if node not in reported or reported[node].reach == "online"}
     return trial.said.keys() >= expected
 
 
