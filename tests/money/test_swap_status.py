@@ -215,3 +215,23 @@ def test_tls_is_verified_through_the_proxy(pocket, tor, tmp_path, monkeypatch):
         assert "not trusted" in pocket.said
         pocket("swap", "offer", fresh(), "--provider", "https://swaps.example")
         assert listed(pocket)["provider_status"] == "invoice.set"
+
+
+def test_every_id_of_a_swaps_payment_works_for_the_swap_and_for_the_payment(pocket, provider):
+    pocket("pay", fresh(), "--provider", provider.url, "--key", "coffee", fails=5)
+    lockup, swap_id = mined(pocket), listed(pocket)["id"]
+    [payment] = pocket("payments")["payments"]
+    for name in ("coffee", payment["id"][:12], payment["txid"], swap_id):
+        assert pocket("swap", "show", name)["id"] == swap_id
+        assert pocket("payments", name)["payment"]["id"] == payment["id"]
+    pocket("label", swap_id, "espresso")
+    assert pocket("swap", "show", "tea", fails=2)["error"]["code"] == "unknown-swap"
+    assert pocket("swap", "claimed", "coffee", provider.claim(lockup, shop).hex())["state"] == "paid"
+
+
+def test_a_swap_is_refunded_by_its_payments_id_and_shown_by_the_refunds(pocket, provider):
+    payment = pocket("pay", fresh(), "--provider", provider.url, fails=5)["payment"]
+    for _ in range(21):
+        pocket.node.confirm()
+    refund = pocket("swap", "refund", payment["id"][:12], "--fee", "2sat/vB")["payment"]
+    assert pocket("swap", "show", refund["id"][:12])["id"] == listed(pocket)["id"]

@@ -13,6 +13,7 @@ from msgspec import Struct
 from assent._client.fees import Fee
 from assent._client.lightning.events import RefundDeferred, RefundRequested
 from assent._client.lightning.status import next_step
+from assent._client.lightning.swaps import find_swap
 from assent._client.payment_state.model import OPEN
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -117,7 +118,7 @@ def refund_swap(command: PaymentCommand, swap_id: str, lockups: Sequence[ChainTx
     """
     wallet = command.wallet
     command.sync()
-    offer = wallet.sync_swap(wallet.swaps.named(swap_id))
+    offer = wallet.sync_swap(find_swap(wallet, swap_id))
     coins, height = _refundable(wallet, offer, lockups), offer.swap.timeout
     if wallet.source is not None and wallet.book.height < height:
         raise Waiting(

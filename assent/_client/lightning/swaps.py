@@ -20,7 +20,16 @@ from cluster.io.walletdb.swaps import StoredSwap
 from cluster.protocol.records.payments import PaymentKind
 from taproot import Invoice, script_to_address
 
-__all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim", "show_swap", "swap_info"]
+__all__ = [
+    "SwapDetails",
+    "SwapInfo",
+    "find_swap",
+    "get_offer",
+    "list_swaps",
+    "record_claim",
+    "show_swap",
+    "swap_info",
+]
 
 
 class SwapDetails(Struct, frozen=True):
@@ -78,22 +87,46 @@ def list_swaps(wallet: SyncedWallet) -> list[SwapInfo]:
     return [swap_info(wallet, offer) for offer in offers]
 
 
-def show_swap(wallet: SyncedWallet, swap_id: str) -> SwapInfo:
+def find_swap(wallet: SyncedWallet, name: str) -> StoredSwap:
+    """Return the swap with this id, or else that of the payment or refund `name`. Raise UsageError unless it is one."""
+    try:
+        return wallet.swaps.named(name)
+    except UsageError as unknown:
+        with all_wallets(wallet.ledger) as wallets:
+            try:
+                holder, payment_id = wallets.named(name)
+            except UsageError:
+                raise unknown from None
+    if holder != wallets.here or (payment := wallet.ledger.index.load(payment_id)) is None:
+        raise UsageError(
+            f"that payment belongs to wallet {holder}; add `--wallet {holder}`", code="unknown-swap"
+        )
+    scripts = {payment.record.reference, *(output.script for output in payment.record.outputs)}
+    offers = [offer for script in scripts for offer in wallet.swaps.at(script)]
+    if len(offers) != 1:
+        raise UsageError(
+            f"payment {payment.short_id} has {len(offers) or 'no'} swaps; see `assent swap list`",
+            code="unknown-swap",
+        )
+    return offers[0]
+
+
+def show_swap(wallet: SyncedWallet, name: str) -> SwapInfo:
     """Return one swap, after asking the chain and its provider about it."""
-    offer = wallet.sync_swap(wallet.swaps.named(swap_id))
+    offer = wallet.sync_swap(find_swap(wallet, name))
     refresh_reports(wallet, [offer])
     return swap_info(wallet, offer)
 
 
-def record_claim(wallet: SyncedWallet, swap_id: str, claim: ChainTx) -> SwapInfo:
+def record_claim(wallet: SyncedWallet, name: str, claim: ChainTx) -> SwapInfo:
     """Extract the preimage from the provider's claim transaction and store it. Raise UsageError if it has none."""
-    offer = wallet.swaps.named(swap_id)
+    offer = find_swap(wallet, name)
     if not wallet.swaps.receive_claim(offer, claim):
         raise UsageError(
             f"this transaction does not contain the preimage of swap {offer.id}; is it the claim of another swap?",
             code="no-preimage",
         )
-    return swap_info(wallet, wallet.swaps.named(swap_id))
+    return swap_info(wallet, wallet.swaps.named(offer.id))
 
 
 def swap_info(wallet: SyncedWallet, offer: StoredSwap) -> SwapInfo:

@@ -10,7 +10,7 @@ from msgspec import msgpack
 
 from assent._client.payment_state.channel_index import ChannelIndex, InvoiceIndex
 from assent._client.payment_state.intents import NEXT_INTENT
-from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued
+from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued, fingerprint
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
 from assent._client.signing.verdicts import NodeVerdict
@@ -145,7 +145,7 @@ class PaymentIndex:
         return self._newest_first(is_unpaid if unpaid else "1")
 
     def named(self, prefix: str) -> list[bytes]:
-        """Return the ids of a few payments whose id, or that of one of whose attempts or requests, has this start."""
+        """Return the ids of a few payments whose id, or that of their attempt, request or swap, has this start."""
         prefix = prefix.strip().lower()
         if not _HEX.fullmatch(prefix):
             return []
@@ -158,7 +158,18 @@ class PaymentIndex:
             ids = [payment_id for payment_id, _ in self.requested(prefix)]
             by_order = "SELECT payment FROM channel_payment WHERE request_id BETWEEN ? AND ? LIMIT 5"
             ids += self._ids(by_order, *(bytes.fromhex(prefix.ljust(64, digit)) for digit in "0f"))
+            ids = ids or list(self._funding_swaps(prefix))
         return list(dict.fromkeys(ids))
+
+    def _funding_swaps(self, prefix: str) -> Iterator[bytes]:
+        """Yield the id of the newest payment to each swap whose id has this start."""
+        bounds = (bytes.fromhex("5120" + prefix.ljust(64, digit)) for digit in "0f")
+        query = "SELECT script, hash FROM swap WHERE script BETWEEN ? AND ? LIMIT 5"
+        for script, payment_hash in self._book.rows(query, *bounds):
+            for payment in map(self.load, self.equal(fingerprint(PaymentKind.INVOICE, (), payment_hash))):
+                if payment is not None and any(output.script == script for output in payment.record.outputs):
+                    yield payment.id
+                    break
 
     def newest_request(self, payment_id: bytes) -> bytes:
         """Return the id of a payment's newest request, open or not, or empty bytes."""

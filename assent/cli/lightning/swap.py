@@ -74,8 +74,8 @@ def listed(call: Call, *, wallet: str) -> None:
 def show(call: Call, *, wallet: str, name: str) -> None:
     """Show one submarine swap (Lightning payment).
 
-    ID comes from `assent swap list`. Once the invoice is paid, the output includes the preimage as proof of
-    payment.
+    ID comes from `assent swap list`, or is any id of the swap's payment. Once the invoice is paid, the output
+    includes the preimage as proof of payment.
     """
     with watching(call, wallet) as synced:
         _print(call, show_swap(synced, name))
@@ -90,7 +90,7 @@ def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
     """Extract and store the proof that a Lightning invoice was paid.
 
     The swap provider reveals this proof (the preimage) in the transaction with which it claims the swap's
-    coins. TX is that whole transaction, as hex or in a file. ID comes from `assent swap list`.
+    coins. TX is that whole transaction, as hex or in a file. ID is as for `assent swap show`.
     """
     with watching(call, wallet) as synced:
         _print(call, record_claim(synced, name, _read_transaction(tx)))
@@ -124,7 +124,7 @@ def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
 def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee: str, wait: str) -> None:
     """Take back the coins of a swap (Lightning payment) that the provider never claimed.
 
-    ID comes from `assent swap list`. The signed refund is printed, and also broadcast if the chain backend is
+    ID is as for `assent swap show`. The signed refund is printed, and also broadcast if the chain backend is
     reachable. While `assent run` is running, it requests the refund by itself once the swap has timed out.
     """
     wait_s, transactions = duration_s(wait, "--wait"), [_read_transaction(tx) for tx in lockups]
