@@ -3,14 +3,21 @@
 import json
 import shutil
 import subprocess
+import time
 
 import pytest
 from e2e.joined import FRIEND, Devices, root_of
 from e2e.offline_device import Safe, joins
 from e2e.terminals import PROGRAM
 from e2e.tour import free_port
+from worlds.waiting import eventually
 
+from assent._device.regtest import use_private_chain
+from assent.demo.chain_server import ChainServer
+from assent.demo.play import AGE_S
+from assent.demo.regtest import RegtestChain
 from cluster.protocol.wallets.backup import read_backup
+from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow
 
@@ -31,10 +38,35 @@ def safe(tmp_path):
         devices.close()
 
 
-def pays(safe):
-    devices, home = safe.devices, safe.devices.people["home"]
-    chain = devices.typed["chain"] = home.gives("regtest", "--port", str(free_port()))
-    chain.see("In another terminal")
+class Miner:
+    """Mines only when told to. `assent regtest` could mine the service's broadcast before a command reports on it."""
+
+    def __init__(self, chain, server, port):
+        self.chain, self.server, self.port = chain, server, port
+
+    def funds(self, devices, address):
+        with self.server.turn:
+            self.chain.fund(address_to_script(address, Network.REGTEST))
+        use_private_chain(root_of(devices, "home").beside("client"), self.port)
+
+    def mines(self, txid):
+        transaction = eventually(lambda: self.server.sent.get(txid), f"{txid} was not broadcast")
+        with self.server.turn:
+            self.chain.mine([transaction])
+
+
+@pytest.fixture
+def miner(tmp_path):
+    port = free_port()
+    with (
+        RegtestChain(tmp_path / "chain", int(time.time()) - AGE_S) as chain,
+        ChainServer(chain, port) as server,
+    ):
+        yield Miner(chain, server, port)
+
+
+def pays(safe, miner):
+    devices = safe.devices
     at = devices.begin("home", "pay", FRIEND, "0.5btc", "--fee", "2sat/vB", "--offline")
     at.answer("Passphrase: ", "the passphrase of home")
     request = at.see(r"assent offline export (\w{16})")[1]
@@ -55,9 +87,9 @@ def pays(safe):
     assert at.end() == 0, at.screen
     at = devices.begin("home", "offline", "import", safe.back)
     at.answer("Passphrase: ", "the passphrase of home")
-    txid = at.see(r"(\w{64}) is (?:un)?confirmed")[1]
+    txid = at.see(r"(\w{64}) is unconfirmed")[1]
     assert at.end() == 0, at.screen
-    chain.see(txid)
+    miner.mines(txid)
     assert safe.hand_in("phone")["txid"] == txid
 
 
@@ -91,7 +123,7 @@ def assert_round_trip_refused(safe, request, code):
         assert (done.returncode, json.loads(done.stdout)["error"]["code"]) == (4, code)
 
 
-def bumps_and_withdraws(safe):
+def bumps_and_withdraws(safe, miner):
     request = signed_offline(safe, "0.1 BTC", "pay", FRIEND, "0.1btc", "--fee", "2sat/vB", "--offline")
     at_home(safe, "cancel")
     assert_round_trip_refused(safe, request, "payment-withdrawn")
@@ -102,11 +134,12 @@ def bumps_and_withdraws(safe):
     done = safe.devices.run("home", "offline", "export", superseded["request_id"], "--json")
     assert json.loads(done.stdout)["error"]["code"] == "request-superseded"
     txid = safe.hand_in("phone")["txid"]
-    safe.devices.typed["chain"].see(txid)  # the wallet service has broadcast it
+    miner.mines(txid)  # the wallet service has broadcast it
+    eventually(lambda: newest_payment(safe)["status"] in ("broadcast", "confirmed"))
     assert '"outcome": "already_paid"' in at_home(safe, "offline", "import", safe.back, "--json")
 
 
-def cancels(safe):
+def cancels(safe, miner):
     at_home(safe, "pay", FRIEND, "0.3btc", "--fee", "2sat/vB", "--offline", "--wait", "0s", exit_code=5)
     safe.devices.run("phone", "stop")  # it would approve a transfer within the wallet by itself
     at = safe.devices.begin("home", "cancel", "--on-chain", "--fee", "2sat/vB", "--wait", "0s")
@@ -120,18 +153,19 @@ def cancels(safe):
     assert at.end() == 0, at.screen
     imported = at_home(safe, "offline", "import", safe.back, "--json")
     assert '"status": "cancelling"' in imported and '"outcome": "pending"' in imported
-    safe.devices.typed["chain"].see(payment["attempts"][-1]["txid"])
+    miner.mines(payment["attempts"][-1]["txid"])
 
 
-def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
+def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe, miner):
     address = joins(safe)
     for name in safe.devices.names:
         assert read_backup(root_of(safe.devices, name).backup_file("savings").read_bytes())[1].may_receive, (
             name
         )
     assert [safe.gives("address", one).end() for one in (address, FRIEND)] == [0, 4]
-    pays(safe)
-    bumps_and_withdraws(safe)
+    miner.funds(safe.devices, address)
+    pays(safe, miner)
+    bumps_and_withdraws(safe, miner)
     safe.export("--drill", at="phone")
     at = safe.reads("sign", "--pool", "8")
     at.see("8 of 8 left")
@@ -141,7 +175,7 @@ def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
     copy = str(devices.root / "copy.json")
     assert safe.gives("backup", copy).end() == 0
     assert devices.run("phone", "backup", "check", copy).returncode == 0
-    cancels(safe)
+    cancels(safe, miner)
     devices.run("home", "stop")
     places = [root_of(devices, name) for name in devices.names] + [
         root_of(devices, "home").beside("coordinator")
