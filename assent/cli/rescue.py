@@ -18,7 +18,14 @@ from assent._client.rescue.rescue import (
     finish_without_coordinator,
     sign_without_coordinator,
 )
-from assent._client.rescue.sweep import RescueOrder, Sweep, list_coins, plan_sweep, wallet_to_rescue
+from assent._client.rescue.sweep import (
+    RescuedWallet,
+    RescueOrder,
+    Sweep,
+    list_coins,
+    plan_sweep,
+    wallet_to_rescue,
+)
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.hints import hint_at_fee_option
@@ -168,38 +175,56 @@ def rescue(
     phones = _phone_access(datadir.network, listen, door, certificate, key, page)
     rescued = wallet_to_rescue(datadir, wallet)
     report_channel_wallets(datadir, rescued.name, progress)
+    listener = _Listener(call, rescued, listen, phones, timeout_s)
     if psbt_file is not None:
-        source, rate_kvb = _read_cosigner_reply(psbt_file), None
-        sweep, report = Sweep(), _Report(call.output, datadir, rescued.name, syncs=False)
-    else:
-        rate_kvb, listed = _parse_rate(fee_rate), list_coins(rescued.wallet, scan_file, coins)
-        order = RescueOrder(rescued, to, rate_kvb, most, listed, replace_payments)
-        sweep, report = (
-            plan_sweep(datadir, order, progress),
-            _Report(call.output, datadir, rescued.name, not listed),
-        )
-        is_single = bool(sweep.parts and (listen or out))
-        sweep = sweep.only_first() if is_single else sweep
-        sweep.report(progress)
-        if not is_single:
-            _run_with_coordinator(call, RescueRun(order, sweep), report, timeout_s)
-            return
-        source, rate_kvb = (
-            PsbtFile(Path("rescue.psbt"), sweep.parts[0].psbt, "binary"),
-            sweep.parts[0].rate_kvb,
-        )
-    if out is not None:
-        write_public(out, source.psbt, replace=False)
+        report = _Report(call.output, datadir, rescued.name, syncs=False)
+        listener.sign(_read_cosigner_reply(psbt_file), Sweep(), report)
+        return
+    rate_kvb, listed = _parse_rate(fee_rate), list_coins(rescued.wallet, scan_file, coins)
+    order = RescueOrder(rescued, to, rate_kvb, most, listed, replace_payments)
+    sweep = plan_sweep(datadir, order, progress)
+    report = _Report(call.output, datadir, rescued.name, syncs=not listed)
+    is_single = bool(sweep.parts and (listen or out))
+    sweep = sweep.only_first() if is_single else sweep
+    sweep.report(progress)
+    if not is_single:
+        _run_with_coordinator(call, RescueRun(order, sweep), report, timeout_s)
+    elif out is not None:
+        write_public(out, sweep.parts[0].psbt, replace=False)
         call.output.give({"wallet": rescued.name, "psbt": str(out), **report.remains(sweep)}, str(out))
-        return
-    result = sign_without_coordinator(
-        datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress, phones
-    )
-    if result.final is None:
-        write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
-        return
-    signed = finish_without_coordinator(datadir, rescued.wallet, result, rate_kvb, progress)
-    report.give([signed], report.remains(sweep, [signed]) | {"coins": len(result.subject.spend.inputs)})
+    else:
+        listener.sign(PsbtFile(Path("rescue.psbt"), sweep.parts[0].psbt, "binary"), sweep, report)
+
+
+@dataclass(frozen=True, slots=True)
+class _Listener:
+    """This device as the coordinator of one rescue, which accepts the nodes at the address `listen`."""
+
+    call: Call
+    rescued: RescuedWallet
+    listen: str
+    phones: PhoneAccess | None
+    timeout_s: int
+
+    def sign(self, source: PsbtFile, sweep: Sweep, report: _Report) -> None:
+        """Have the nodes sign, then finish the rescue or write it for a co-signer. With --psbt, `sweep` is empty."""
+        call, datadir, progress = self.call, report.datadir, self.call.output.report
+        result = sign_without_coordinator(
+            datadir,
+            call.unlock,
+            self.rescued,
+            source.psbt,
+            self.listen,
+            self.timeout_s,
+            progress,
+            self.phones,
+        )
+        if result.final is None:
+            write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
+            return
+        rate_kvb = sweep.parts[0].rate_kvb if sweep.parts else None
+        signed = finish_without_coordinator(datadir, self.rescued.wallet, result, rate_kvb, progress)
+        report.give([signed], report.remains(sweep, [signed]) | {"coins": len(result.subject.spend.inputs)})
 
 
 def _run_with_coordinator(call: Call, run: RescueRun, report: _Report, timeout_s: int) -> None:
