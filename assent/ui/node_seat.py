@@ -27,6 +27,7 @@ from cluster.admin.pending import Approvals, CopyAwaited, RequestShown
 from cluster.admin.refusals import ListRefusals, OwnView
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import AuthenticationError, ClusterError, StateError
+from cluster.features.phone.device.chosen_files import review_files
 from cluster.process.device_connection import now
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.requests.subject import request_number
@@ -60,6 +61,9 @@ class NodeSeat(Node):
             return self._member_changes.ask(voter, request, is_proven=owner is not None)
         if request.get("do") == "pending":
             return {"pending": to_builtins([with_fingerprint(matter) for matter in self.pending()])}
+        if request.get("do") == "review-files":
+            texts = self._call(requests.GetChangeTexts.from_json(request))
+            return review_files(request, texts, self.datadir.network, self.payee_lists())
         kind = ALLOWED.get(str(request.get("do")))
         if kind is None or "token" in request:
             raise not_allowed()

@@ -295,9 +295,7 @@ class _Link:
         if decision.yes and not is_proven:
             raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
         if (view := self.person.views.get(decision.id)) is None:
-            self.connection.send(
-                reply_to_proposal(self.person, decision.id, decision.yes, now(), os.urandom(32))
-            )
+            self.connection.send(reply_to_proposal(self.person, decision, now(), os.urandom(32)))
             self._catch_up()
             return {"answered": decision.yes, "about": self._views.proposals.find(decision.id.hex())[0]}
         approver.send_reply(self.connection, view, ignore, approve=decision.yes)

@@ -55,6 +55,7 @@ from cluster.protocol.wallets.charter import Charter, check_charter
 from cluster.protocol.wallets.origin import as_in
 from cluster.protocol.wallets.scheme import KeygenError
 from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
+from policy.profile.payee_lists import PayeeLists
 
 MAX_FETCHED = 8
 """The maximum number of messages to fetch at once. Each can be 512 kB."""
@@ -147,10 +148,12 @@ class Person(Device):
         self.changes.poll(turn)
         return self._end(turn)
 
-    def answer_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+    def answer_change(
+        self, change_id: bytes, yes: bool, now: Now, entropy: bytes, payees: PayeeLists = ()
+    ) -> Step:
         """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
-        self.changes.says(change_id, yes, turn)
+        self.changes.says(change_id, yes, turn, payees)
         return self._end(turn)
 
     def propose_payee(

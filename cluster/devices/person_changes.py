@@ -148,10 +148,11 @@ class PolicyChangeViews:
         view = self.views[change_id]
         view.reading = self._readings[change_id] = read_change(view.change, self._read, payees)
 
-    def says(self, change_id: bytes, yes: bool, turn: Turn) -> None:
+    def says(self, change_id: bytes, yes: bool, turn: Turn, payees: PayeeLists = ()) -> None:
         """Consent to or cancel a fetched change. Raise ValueError if that is not allowed or is too late.
 
-        A reply may be repeated, in case a coordinator dropped it. A cancellation is final.
+        A reply may be repeated, in case a coordinator dropped it. A cancellation is final. `payees` are the
+        files whose addresses the approver was shown without `read_with`.
         """
         view = self.views[change_id]
         if view.ended or (yes and view.answered is False):
@@ -162,7 +163,7 @@ class PolicyChangeViews:
             )
         if view.answered != yes:
             if yes:
-                view.reading.require_files()
+                view.reading.require_files(payees)
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
         view.answered = yes
         self._receipts.discard((view.terms.node, change_id))

@@ -23,6 +23,7 @@ from cluster.admin.member_edits import suspended_by
 from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
+from cluster.features.phone.device.chosen_files import review_files_at
 from cluster.features.phone.device.members import still_held
 from cluster.protocol.messages.codec import encode
 
@@ -103,6 +104,8 @@ class Worker:
         with self._turn:
             world = self.world
             seat = world.seats["phone"]
+            if request["do"] == "review-files":
+                return review_files_at(world.node("phone"), request)
             if request["do"] == "review-members":
                 members, judge = world.node("phone").members, world.watch.judges["phone"].inner
                 change = members.board.open[bytes.fromhex(request["id"])]

@@ -4,10 +4,10 @@ import pytest
 from handset.viewer import SOLO
 from worlds.suppliers import ACME, address
 
+from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import PolicyProposed
-from policy.profile.payee_lists import packed, payees_digest
-from taproot import Network, address_to_script
+from taproot import Network
 
 pytestmark = pytest.mark.slow
 
@@ -71,12 +71,36 @@ def test_a_change_lists_added_and_removed_addresses_however_many(handler, looked
     )
 
 
-def test_a_change_with_a_payee_file_can_only_be_stopped(handler, looked):
-    at, data = handler(listing()), packed([address_to_script(ACME, Network.REGTEST)])
-    digest = payees_digest(data)
-    proposes(at, listing(f"file:staff.csv#{digest.hex()}"), payees=((digest, data),))
-    at.phone.reads("A phone cannot approve it")
-    assert at.phone.run("[...document.querySelectorAll('.acts button')].map((one) => one.textContent)") == [
-        "Stop this change"
-    ]
-    looked(at.phone, "change-file")
+def test_a_change_is_approved_only_once_each_of_its_payee_files_is_shown(handler, looked, tmp_path):
+    at, files = handler(listing()), {"staff.csv": [ACME, address(8)], "firms.csv": [address(9)]}
+    for name, rows in {
+        **files,
+        "other.csv": [ACME],
+        "typo.csv": [ACME, ACME[:-1]],
+        "big.csv": [ACME] * 30_000,
+    }.items():
+        (tmp_path / name).write_text("\n".join(rows))
+    text, payees = with_payee_lists(listing(*(f"file:{name}" for name in files)), tmp_path, Network.REGTEST)
+    proposes(at, text, payees=payees)
+    for name, answer in (
+        ("other.csv", "not the proposed file"),
+        ("typo.csv", "line 2"),
+        ("big.csv", "At most 1 MiB"),
+        ("staff.csv", "the payee file “firms.csv”"),
+        ("firms.csv", "matches the proposal"),
+    ):
+        assert at.phone.run(
+            "[...document.querySelectorAll('.acts button')].map((one) => one.textContent)"
+        ) == ["Stop this change"]
+        at.phone.choose("Payee file", tmp_path / name)
+        at.phone.press("Show its addresses")
+        at.phone.reads(answer)
+        at.phone.idle()
+        looked(at.phone, f"change-file-{name}")
+    assert set(addresses(at.phone)) == {ACME, address(8), address(9)}
+    at.phone.press("Approve")
+    at.phone.at("home")
+    assert (
+        at.world.seats["phone"].identity.public
+        in at.world.node("home").policies.own.pending[NO_WALLET].agreed
+    )

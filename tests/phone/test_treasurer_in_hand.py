@@ -7,9 +7,11 @@ from e2e.joined import ASKED, OWN, Devices, root_of
 from e2e.tour import free_port
 from handset.holding import agree_to_rules, confirm_codes, create_key, shown_codes, skip_paper
 from worlds.spends import STRANGER, payment
-from worlds.suppliers import ACME
+from worlds.suppliers import ACME, address
+from worlds.waiting import eventually
 
 from assent.cli.known_wallet import known_wallet
+from assent.node import Node
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
@@ -30,6 +32,22 @@ def joined(devices, phone):
     confirm_codes(phone, words)
     devices.addresses()
     phone.reads("holds no key share")
+
+
+def consents_to_a_file(devices, phone, folder):
+    """The phone's own Python reads a payee file in the encodings that spreadsheets write."""
+    node, file, profile = Node(root_of(devices, "office")), folder / "staff.csv", folder / "policy.yaml"
+    file.write_text(f"name;address\nZoë;{address(5)}", encoding="cp1252")
+    (folder / "other.csv").write_text(address(6), encoding="utf-16")
+    profile.write_text(node.policies()[0].text.replace("    - own\n", "    - own\n    - file:staff.csv\n", 1))
+    devices.begin("office", "policy", "set", str(profile)).answer("Passphrase: ", "the passphrase of office")
+    phone.press("office wants looser rules")
+    for chosen, answer in ((folder / "other.csv", "not the proposed file"), (file, "matches the proposal")):
+        phone.choose("Payee file", chosen)
+        phone.press("Show its addresses")
+        phone.reads(answer)
+    phone.press("Approve")
+    eventually(lambda: "anna" in node.changes()[0].consents)
 
 
 def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looked):
@@ -70,6 +88,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
             phone.reads("No consent is missing now")
             looked(phone, "treasurer-payee")
             phone.press("Done")
+            consents_to_a_file(devices, phone, tmp_path)
             at, _ = asked("second")
             phone.press("Something is wrong")
             at.see("refused by .*policy-person-no")

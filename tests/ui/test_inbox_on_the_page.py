@@ -1,5 +1,7 @@
 """The ready company answers all that waits in Chromium, as treasurers and as owners. One story, in order."""
 
+from base64 import b64encode
+
 import pytest
 from handset.browser import missing
 from ui.test_bookkeeping import address, confirms, look, pages, rows_of  # noqa: F401
@@ -98,6 +100,32 @@ def test_treasurers_read_every_address_of_a_change_and_one_stops_it(company, ope
     eventually(lambda: "anna" in desk.ask("changes")["changes"][0]["consents"])
     opens("ben", "office wants looser rules").press("Stop this change")
     eventually(lambda: desk.ask("changes")["changes"] == [])
+
+
+def test_a_treasurer_chooses_the_payee_file_of_a_change_and_consents(company, opens, tmp_path):
+    desk, staff = company.desk("office"), [address(f"employee {number}") for number in range(3)]
+    file, profile = tmp_path / "staff.csv", tmp_path / "policy.yaml"
+    file.write_text("\n".join(staff))
+    [policy] = desk.ask("policy")["policies"]
+    profile.write_text(policy["text"].replace("    - own\n", "    - own\n    - file:staff.csv\n", 1))
+    company("office", "policy", "set", str(profile), unlocks=True)
+    anna = opens("anna", "office wants looser rules")
+    anna.reads("you must see the addresses")
+    look(anna, "file-needed")
+    anna.choose("Payee file", file)
+    anna.press("Show its addresses")
+    anna.reads("3 destinations are added")
+    assert all(shows(anna, to) for to in staff)
+    look(anna, "file-shown")
+    confirms(anna, "anna")
+    eventually(lambda: "anna" in desk.ask("changes")["changes"][0]["consents"])
+    change, home = desk.ask("changes")["changes"][0]["id"], company.desk("home")
+    eventually(lambda: home.ask("find", prefix=change)["found"])
+    at_node = home.ask(
+        "review-files", id=change, files=[{"name": "", "data": b64encode(file.read_bytes()).decode()}]
+    )
+    assert {one["to"] for one in at_node["destinations"]} == set(staff)
+    desk.ask("answer", id=change, yes=False)
 
 
 def test_an_owner_compares_the_words_of_a_new_wallet(company, opens):

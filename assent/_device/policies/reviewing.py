@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, DecisionResult
-from cluster.errors import StateError, UsageError, one_line
+from cluster.errors import StateError, one_line
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.settings.payee_files import read_payees
+from cluster.io.settings.payee_files import payee_list, read_payees
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.destinations_shown import destination_lines
-from policy.profile.payee_lists import NO_PAYEES, PayeeLists, packed, payees_digest
+from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from taproot import Network
 
 __all__ = ["Reviewed", "consent_to", "read_payee_files", "require_consent_wanted", "review_change"]
@@ -33,17 +33,7 @@ class Reviewed:
 
 def read_payee_files(paths: Iterable[Path], network: str, texts: str | None = None) -> PayeeLists:
     """Read payee files. Raise ConfigError if one is invalid, and UsageError if the profiles `texts` do not name it."""
-    lists = {}
-    for path in paths:
-        data = packed(read_payees(path, Network(network)))
-        digest = payees_digest(data)
-        if texts is not None and digest.hex() not in texts:
-            raise UsageError(
-                f"{one_line(str(path))}: has the digest {digest.hex()[:16]}, which this change does not name, so "
-                "its addresses are not the proposed ones; ask the proposer for the file, or refuse the change",
-                code="payee-list-changed",
-            )
-        lists[digest] = data
+    lists = dict(payee_list(read_payees(path, Network(network)), str(path), texts) for path in paths)
     return tuple(lists.items())
 
 

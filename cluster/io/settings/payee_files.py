@@ -22,7 +22,7 @@ from policy.profile.tree import Mapping, Node, Scalar, Sequence
 from policy.profile.wording import shown
 from taproot import Network
 
-__all__ = ["read_payees", "with_payee_lists"]
+__all__ = ["parse_payees", "payee_list", "read_payees", "with_payee_lists"]
 
 _MAX_BYTES = 64 * 1024 * 1024
 _MAX_REPORTED = 5
@@ -90,10 +90,28 @@ def _count(data: bytes) -> int:
     return count
 
 
+def payee_list(scripts: set[bytes], name: str, texts: str | None) -> tuple[bytes, bytes]:
+    """Return the digest and the packed list of the file `name`. Raise UsageError if the profiles `texts` lack it."""
+    data = packed(scripts)
+    digest = payees_digest(data)
+    if texts is not None and digest.hex() not in texts:
+        raise UsageError(
+            f"{one_line(name)}: has the digest {digest.hex()[:16]}, which this change does not name, so "
+            "its addresses are not the proposed ones; ask the proposer for the file, or refuse the change",
+            code="payee-list-changed",
+        )
+    return digest, data
+
+
 def read_payees(path: Path, network: Network) -> set[bytes]:
     """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
+    return parse_payees(read_user_file(path, max_bytes=_MAX_BYTES), str(path), network)
+
+
+def parse_payees(data: bytes, name: str, network: Network) -> set[bytes]:
+    """Act as `read_payees` on the unwrapped content of the file `name`."""
     seen, problems = dict[bytes, int](), list[str]()
-    for number, address in _addresses(path):
+    for number, address in _addresses(data, name):
         try:
             script = read_policy_payee(address, network, f"line {number}").script
         except UsageError as error:
@@ -104,23 +122,23 @@ def read_payees(path: Path, network: Network) -> set[bytes]:
         seen.setdefault(script, number)
     if problems:
         more = f"; and {len(problems) - _MAX_REPORTED} more" if len(problems) > _MAX_REPORTED else ""
-        raise ConfigError(f"{one_line(str(path))}: {'; '.join(problems[:_MAX_REPORTED])}{more}")
+        raise ConfigError(f"{one_line(name)}: {'; '.join(problems[:_MAX_REPORTED])}{more}")
     if not seen:
         raise ConfigError(
-            f"{one_line(str(path))}: has no payees; write one address per line", code="payee-list-empty"
+            f"{one_line(name)}: has no payees; write one address per line", code="payee-list-empty"
         )
     if len(seen) > MOST_PAYEES:
         raise ConfigError(
-            f"{one_line(str(path))}: has {len(seen):_} payees; the limit is {MOST_PAYEES:_}",
+            f"{one_line(name)}: has {len(seen):_} payees; the limit is {MOST_PAYEES:_}",
             code="too-many-payees",
         )
     return set(seen)
 
 
-def _addresses(path: Path) -> list[tuple[int, str]]:
+def _addresses(data: bytes, name: str) -> list[tuple[int, str]]:
     """Return the line number and address of each row that is not a comment or a total."""
     try:
-        table = read_table(read_user_file(path, max_bytes=_MAX_BYTES))
+        table = read_table(data)
         return [(row.line, table.address(row)) for row in table.rows if not (row.is_comment or row.is_total)]
     except TableError as error:
-        raise ConfigError(f"{one_line(str(path))}: {error}") from None
+        raise ConfigError(f"{one_line(name)}: {error}") from None

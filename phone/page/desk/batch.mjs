@@ -3,24 +3,17 @@ import { fiat, money, price } from "../amounts.mjs";
 import { address, amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
+import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { confirm, notices, redraft, speeds, whoApproves } from "../views/review.mjs";
 import { claim, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
 import { stageOfPayment } from "../views/stages.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
-const MAX_FILE_BYTES = 1024 * 1024;
 const COLUMNS = [["name", "desk.column.payee"], ["long", "desk.entry.address"], ["sum", "desk.column.amount"]];
 
 // The reader's own line, which names the row. The catalogue's text for its code would not.
 const readersLine = (line) => visible(line).replace(/`([^`]*)`/g, (_, text) => t("text.quoted", { text })).replace(/(?<=\d)_(?=\d{3}(?:_\d{3})* ?sat)/g, "\u202f");
-
-const inBase64 = (file) => new Promise((resolve, reject) => {
-  const reader = new FileReader();
-  reader.onload = () => resolve(reader.result.split(";base64,")[1] ?? "");
-  reader.onerror = () => reject(new Failure(t("desk.batch.unreadable"), { field: "file" }));
-  reader.readAsDataURL(file);
-});
 
 function reworded(error) {
   if (error.field === "file" && error.facts) return new Failure(readersLine(error.facts.error), error);

@@ -1,11 +1,12 @@
 // What waits besides payments and members: a payee, looser rules, a new wallet, or a backup to save.
-import { banner, button, card, command, details, el, facts, notice } from "../dom.mjs";
+import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped, length, moment, names, quoted, visible } from "../words.mjs";
 import { keep } from "./backup.mjs";
 import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ending } from "./ending.mjs";
+import { fileChooser, reviewedFiles } from "./payee-files.mjs";
 import { payeeProposal, standing } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
@@ -98,32 +99,25 @@ const othersProgress = ({ state, node, needs, earliest_ms: earliestMs }, review)
   ]), needs?.length > 0 && el("p", { class: "soft" }, t("proposal.other.unknown", { name: quoted(node) }))),
 ];
 
-// Only its digest is announced, so the page cannot show what a payee file holds.
-function fileNeeded(app, { id, node, payee_files_needed: files }) {
-  const typed = `assent approve ${id.slice(0, 16)}${" --payee-file FILE".repeat(files.length)}`;
-  return notice("warn",
-    el("p", {}, t("places.file", { file: names(files.map(({ name }) => quoted(name))) })),
-    el("p", {}, t(app.state.desk ? "places.file.desk" : "places.file.phone", { name: quoted(node) })),
-    app.state.desk && command(typed, t("places.file.command")));
-}
-
 async function looserRules(app, matter, answer) {
   const { own, node: name, can = [] } = matter, review = await reviewOf(app, matter);
-  const unseen = review ? 0 : matter.more_destinations ?? 0, needsFile = can.includes("consent") && matter.payee_files_needed?.length > 0;
+  const files = reviewedFiles(matter.id), { destinations } = files ?? review ?? matter, needed = (files ?? matter).payee_files_needed ?? [];
+  const unseen = review || files ? 0 : matter.more_destinations ?? 0, needsFile = can.includes("consent") && needed.length > 0;
+  const seen = { ...files && { payees: files.payees }, ...matter.more_destinations > 0 && { has_read_all: true } };
   const isListed = !review && matter.direction !== "unreadable";
   return {
     title: t(own ? "proposal.banner.own" : "proposal.banner.other", { name }),
     lead: t(own ? "proposal.own.lead" : "proposal.other.lead", { name }),
     body: [
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
-      needsFile && fileNeeded(app, matter),
+      needsFile ? fileChooser(app, matter, needed) : files && notice("info", t("places.file.matches")),
       !review && notice("bad", t("proposal.unreadable")),
-      (review || isListed) && differences(review ?? { limits: [], others: matter.changes ?? [], destinations: matter.destinations }),
+      (review || isListed) && differences({ limits: [], others: matter.changes ?? [], ...review, destinations }),
       unseen > 0 && notice("warn", t("places.more", { number: grouped(unseen) })),
       own ? ownProgress(matter, review) : othersProgress(matter, review),
     ],
     acts: [
-      can.includes("consent") && !needsFile && !unseen && button(t("do.approve"), answer(true, matter.more_destinations > 0 && { has_read_all: true }), "yes key"),
+      can.includes("consent") && !needsFile && !unseen && button(t("do.approve"), answer(true, seen), "yes key"),
       can.includes("cancel") && button(t("proposal.stop"), answer(false), "no"),
     ],
   };

@@ -169,6 +169,10 @@ class PhoneNode:
         if seed is None:
             if request.get("do") == "others":
                 return {"others": self._others.of(text_of(request, "id"))}
+            if request.get("do") == "review-files":
+                from cluster.features.phone.device.chosen_files import review_files_at
+
+                return review_files_at(self.node, request)
             if request.get("do") == "receive":
                 charter = called(text_of(request, "wallet"), self.wallets).first_charter
                 is_unsafe = bool(deposit_warning(self.board.history, charter))

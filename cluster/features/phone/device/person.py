@@ -9,7 +9,7 @@ from cluster.admin.answered import Answered
 from cluster.admin.facts import all_called
 from cluster.admin.request_details import approvals_at_approver
 from cluster.admin.request_fields import text_of
-from cluster.admin.requests import FreezeWallet
+from cluster.admin.requests import Decide, FreezeWallet
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
 from cluster.errors import AuthenticationError, StateError, UsageError
@@ -131,9 +131,7 @@ class PhonePerson:
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
             case "answer":
-                return await self._answer(
-                    text_of(request, "id"), yes=request.get("yes") is True, is_proven=is_proven
-                )
+                return await self._answer(request, is_proven=is_proven)
             case "freeze":
                 return await self._freeze(FreezeWallet.from_json(request))
         if (reply := self._views.read(request)) is None:
@@ -152,7 +150,8 @@ class PhonePerson:
         seed.wipe()
         return public == self.identity.public
 
-    async def _answer(self, request_id: str, *, yes: bool, is_proven: bool) -> dict[str, object]:
+    async def _answer(self, request: Mapping[str, object], *, is_proven: bool) -> dict[str, object]:
+        request_id, yes = text_of(request, "id"), request.get("yes") is True
         view = next((view for one, view in self.person.views.items() if one.hex() == request_id), None)
         proposal = next((it for it in self._views.proposals.find(request_id) if it["id"] == request_id), None)
         if view is None and proposal is None:
@@ -160,7 +159,7 @@ class PhonePerson:
         if yes and not is_proven:
             raise AuthenticationError("approving requires this phone's passkey", code="passkey-required")
         if view is None:
-            await self.running.do(partial(reply_to_proposal, self.person, bytes.fromhex(request_id), yes))
+            await self.running.do(partial(reply_to_proposal, self.person, Decide.from_json(request)))
             return {"answered": yes, "about": self._views.proposals.find(request_id)[0]}
 
         def act(now: Now, entropy: bytes) -> Step:

@@ -9,6 +9,9 @@ from msgspec import to_builtins
 
 from cluster.admin.approver_changes import change_at_approver
 from cluster.admin.payee_views import is_open, payee_at_approver
+from cluster.admin.policies import lists_in
+from cluster.admin.request_fields import Json, id_of
+from cluster.admin.requests import Decide
 from cluster.devices.person import Person
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import StateError
@@ -52,6 +55,14 @@ class ApproverProposals:
         dossiers = (it for it in self._dossiers() if it.id.hex().startswith(prefix))
         return [*map(self._payee, dossiers), *map(self._change, views)]
 
+    def review_files(self, request: Json) -> Facts:
+        """List the destinations of a change with those in the payee files that the approver has chosen."""
+        from cluster.features.phone.device.chosen_files import review_files
+
+        if (view := self.person.changes.views.get(id_of(request, "id"))) is None:
+            raise StateError("this request is no longer open", code="request-closed")
+        return review_files(request, view.change, self.person.roster.network)
+
     def _dossiers(self) -> Iterator[Dossier]:
         return iter(self.person.payees.book.dossiers.values())
 
@@ -80,13 +91,14 @@ def proposals_stamp(person: Person) -> object:
     return changes, [dossier.digest for dossier in person.payees.book.dossiers.values()]
 
 
-def reply_to_proposal(person: Person, matter_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+def reply_to_proposal(person: Person, decision: Decide, now: Now, entropy: bytes) -> Step:
     """Consent to or cancel a payee or a policy change. Raise StateError if it is unknown, or that is not allowed."""
+    matter_id, yes = decision.id, decision.yes
     try:
         if matter_id in person.payees.book.dossiers:
             return person.answer_payee(matter_id, yes, now, entropy)
         if matter_id in person.changes.views:
-            return person.answer_change(matter_id, yes, now, entropy)
+            return person.answer_change(matter_id, yes, now, entropy, lists_in(decision.payees or {}))
     except ValueError as error:
         raise StateError(str(error), code="reply-not-allowed") from None
     raise StateError("this request is no longer open", code="request-closed")

@@ -60,6 +60,8 @@ class ApproverViews:
                 return {"pending": [*map(self.describe, self.unanswered()), *self.proposals.asked()]}
             case "payees":
                 return {"payees": self.proposals.payees()}
+            case "review-files":
+                return self.proposals.review_files(request)
             case "open":
                 return {"open": list(map(self.describe, self._open()))}
             case "others":

@@ -166,7 +166,6 @@ export default {
   "desk.batch.example": "name,address,amount (BTC)\nAda Byron,bc1q…,0.012\nAcme Ltd,bc1p…,0.25",
   "desk.batch.read": "Review",
   "desk.batch.no-file": "Choose the CSV file.",
-  "desk.batch.unreadable": "The file could not be read. Choose it again.",
   "desk.batch.too-large": "This file is larger than 1 MiB. Check that it is the right one, and delete the columns that are not needed.",
   "desk.batch.too-much": "Not enough is available for this batch and its fee. Coins shows what is held for other payments.",
   "desk.batch.review": "Send {amount} to {payees}?",

@@ -12,6 +12,8 @@ export default {
   "error.never-synced": "Your wallet has not reached the Bitcoin network yet. Check the connection of {first}.",
   "error.not-a-payer": "This device is not allowed to send from this wallet. Send it from {first}.",
   "error.member-suspended": "This device is suspended, so it can only look.",
+  "error.file-unread": "The file could not be read. Choose it again.",
+  "error.payee-list-changed": "This is not the proposed file: its addresses differ. Ask the proposer for the right one, or stop the change.",
   "error.request-closed": "This no longer waits for an answer.",
   "error.fingerprint-mismatch": "These are not the words of this change, so it may add somebody else's key. Nothing was approved. Compare them again, and refuse if they still differ.",
 

@@ -1,20 +1,24 @@
 """A phone is told of proposed payees and policy changes, shows every address, and answers them."""
 
+from base64 import b64encode
+
 import pytest
 from worlds.members import MemberWorld
 from worlds.pairings import raises_code
 from worlds.seated_phone import SeatedPhone, rings
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, PEOPLE, Proposing, address
 
-from cluster.errors import AuthenticationError, StateError
+from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import PolicyProposed
+from taproot import Network
 
 
 class Company(Proposing, MemberWorld):
-    def looser(self, node, text):
-        self.answer(node, PolicyProposed(text, NO_WALLET))
+    def looser(self, node, text, payees=()):
+        self.answer(node, PolicyProposed(text, NO_WALLET, payees=payees))
         self.run(ms=7_000)
         return self.node(node).policies.own.pending[NO_WALLET]
 
@@ -126,3 +130,31 @@ def test_a_long_list_is_read_in_parts_before_a_consent(seated):
         assert 0 < len(part["destinations"]) < len(added) == len(read) + part["more_destinations"]
     assert sorted(read) == sorted(added)
     assert phone.asks("answer", id=shown["id"], yes=True, has_read_all=True, proven=True)["answered"]
+
+
+@pytest.mark.parametrize("name", ["ben", "node1"])
+def test_a_consent_to_a_payee_file_needs_that_very_file(seated, tmp_path, name):
+    policy = COMPANY.replace("change: {people", "change: {nodes: [role1], people")
+    world, phone = seated(name, policy)
+    staff = [address(number) for number in range(1, 701)]
+    (tmp_path / "staff.csv").write_text("\n".join(staff))
+    pending = world.looser(
+        "node0", *with_payee_lists(listing("file:staff.csv", policy=policy), tmp_path, Network.REGTEST)
+    )
+    change = pending.terms.id.hex()
+
+    def review(rows):
+        data = b64encode("\r\n".join(rows).encode("utf-16")).decode()
+        return phone.asks("review-files", id=change, files=[{"name": "copy.csv", "data": data}])
+
+    with raises_code(UsageError, "payee-list-changed"):
+        review(staff[1:])
+    with raises_code(UsageError, "invalid-field"):
+        phone.asks("review-files", id=change, files="staff.csv")
+    shown = review(staff)
+    assert sorted(one["to"] for one in shown["destinations"]) == sorted(staff)
+    with pytest.raises(StateError, match=r"staff\.csv"):
+        phone.asks("answer", id=change, yes=True, proven=True)
+    phone.asks("answer", id=change, yes=True, payees=shown["payees"], proven=True)
+    world.run(ms=6_000)
+    assert world.key(name) in pending.agreed
