@@ -8,7 +8,7 @@ from msgspec import Struct
 class Act(Struct, frozen=True):
     """Something that a person must do. `who` is a node's name, or for `consent` the approvals that are missing.
 
-    `do` is a key of `_WORDS` in `end_words`. `wait_ms` is the time that the act then takes, if its words name one.
+    `do` has its text in `end_words`. `wait_ms` is the time that the act then takes, if its words name one.
     """
 
     do: str

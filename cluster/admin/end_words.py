@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from cluster.admin.dates import local_date
 from cluster.admin.end_replies import Act, ChangeEnd
 from policy.profile.wording import duration, utc_date
@@ -31,6 +33,25 @@ _WORDS = {
     "too-few": "recover a lost node or end a suspension, because too few nodes can sign this",
 }
 
+_AIR_GAPPED_WORDS = {
+    "bring-bundle": "for that later approval, export a new bundle when the wait is over, and read it here with "
+    "`assent offline sign`; {who} learns the time only from bundles",
+    "carry-approval": "import this signer's answer on an online device, if it does not have your approval yet",
+}
+
+
+def at_air_gapped(end: ChangeEnd, me: str, *, has_approved: bool = False) -> ChangeEnd:
+    """Return `end` for the screen of the air-gapped signer `me`, where time and answers travel only in bundles."""
+    is_later = any(
+        act.who == me and act.do in {"approve-twice", "approve-then", "approve-later"} for act in end.acts
+    )
+    sooner_if = (
+        Act("carry-approval", me) if has_approved and act == Act("approve", me) else act
+        for act in end.sooner_if
+    )
+    acts = (*end.acts, Act("bring-bundle", me)) if is_later else end.acts
+    return replace(end, acts=acts, sooner_if=tuple(sooner_if))
+
 
 def end_lines(end: ChangeEnd, *, in_utc: bool = False) -> Iterator[str]:
     """Yield the date, or that there is none, and then what must be done."""
@@ -49,4 +70,5 @@ def end_date(wall_ms: int, *, in_utc: bool = False) -> str:
 def _worded(act: Act) -> str:
     step_ms = _HOUR_MS if act.wait_ms > _HOUR_MS else 60_000
     wait = duration(-(-act.wait_ms // step_ms) * step_ms)
-    return _WORDS.get(act.do, "upgrade Assent to see what {who} needs").format(who=act.who, wait=wait)
+    words = (_WORDS | _AIR_GAPPED_WORDS).get(act.do, "upgrade Assent to see what {who} needs")
+    return words.format(who=act.who, wait=wait)

@@ -52,7 +52,8 @@ def test_a_postponed_consent_is_given_or_refused_in_the_inbox(tmp_path):
             return screen
 
         shown = f'{FRIEND}  (the proposer calls it "bob")'
-        assert shown in round_trip("later")
+        screen = round_trip("later")
+        assert shown in screen and re.search(r"takes effect on 20\d\d-.* at the earliest", screen)
         screen = typed(devices, "offline", "pending")
         assert shown in screen and f"`assent approve {short}`" in screen
         typed(devices, "offline", "approve", "0" * 8, exits=2)

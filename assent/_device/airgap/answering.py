@@ -6,6 +6,7 @@ from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import ClassVar, Literal
 
+from assent._device.airgap.kept_bundles import keep_bundle
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.joining.air_gapped import participant_file
 from assent._device.policies.profile_files import profile_of
@@ -144,6 +145,9 @@ def answer_bundle(
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
             complete = finished(loaded.node.keygen.wallets)
             run, signer = OfflineRun(loaded, verified), AirGappedSigner(party, loaded)
+            if not wishes.older:
+                run.check_age()  # an outdated bundle must not replace the kept one
+            keep_bundle(party.datadir, run, bundle)
             try:
                 answer = process_bundle(run, owner_for(signer, _paired_charters(party)), wishes)
             finally:

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from assent._device.airgap.signer import AirGappedSigner
 from assent.events import Progress
+from cluster.admin.end_words import at_air_gapped
 from cluster.admin.member_checks import member_named
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
@@ -17,14 +20,24 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.members.board import Change
 from cluster.signer.node.owner_commands import Suspend
 
-__all__ = ["answer_changes", "reviewed", "suspend_members"]
+__all__ = ["answer_changes", "members_here", "reviewed", "suspend_members"]
+
+
+def members_here(signer: AirGappedSigner, now: Now) -> MembersShown:
+    """Return the members, and the open changes with what this signer's owner must carry for them."""
+    shown = members_at(signer.premises.node, signer.premises.judge, now)
+    changes = (
+        replace(it, end=it.end and at_air_gapped(it.end, shown.me, has_approved=shown.me in it.approved))
+        for it in shown.changes
+    )
+    return replace(shown, changes=tuple(changes))
 
 
 def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberChange, ChangeReview]:
     """Return all that the owner is shown about an open change."""
     node, judge = signer.premises.node, signer.premises.judge
     board, ages_ms = node.members.board, node.members.reported_ages_ms(change)
-    shown = next(item for item in members_at(node, judge, now).changes if item.id == change.id.hex())
+    shown = next(item for item in members_here(signer, now).changes if item.id == change.id.hex())
     return shown, review_of(change, board, own_policies(board, judge), ages_ms, now_ms=now.wall_ms)
 
 

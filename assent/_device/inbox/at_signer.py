@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from assent._device.airgap.kept_bundles import kept_bundle
+from assent._device.airgap.members import members_here
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.approvals import only_match, with_fingerprint
 from assent._device.inbox.at_node import NodeInbox
 from assent._device.inbox.found import id_digits
 from assent._device.policies.reviewing import read_payee_files
 from assent.events import Progress
+from cluster.admin.end_words import at_air_gapped
 from cluster.admin.late_replies import check_refusal, require_open
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.member_verbs import members_at
@@ -30,13 +35,17 @@ from cluster.features.airgap.device.members import ask_about_changes, without_bu
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import SignerRun
 from cluster.signer.node.owner_commands import Answer, MembersAnswered, NothingToAnswer
+from cluster.signer.node.ticket import State
 from policy.profile.wording import shown
 
 __all__ = ["SignerInbox"]
 
 
 class SignerInbox:
-    """Lists and answers without a bundle. An answer is stored, and leaves with the reply to the next bundle."""
+    """Lists and answers without a bundle. An answer is stored, and leaves with the reply to the next bundle.
+
+    That does not hold for a payment, which is answered by reading `bundle_of` it again.
+    """
 
     def __init__(self, signer: AirGappedSigner, progress: Progress) -> None:
         self._signer, self._progress = signer, progress
@@ -45,11 +54,22 @@ class SignerInbox:
     def listed(self) -> NodeInbox:
         """Return what is open, as of the last bundle."""
         node, judge, now = self._run.node, self._signer.premises.judge, self._run.now
-        pending = [with_fingerprint(matter) for matter in self._queries.pending(now)]
-        asked, members = {matter.id for matter in pending}, members_at(node, judge, now)
+        # Every open payment waits for the owner here, even if the policy does not ask.
+        pending = [
+            self._queries.matter(ticket.request_id, judge.budget_time(now), ticket.judgement.question, now)
+            for ticket in node.signing.tickets.live()
+            if ticket.state is State.OPEN and ticket.expires_at_ms >= now.wall_ms
+        ]
+        pending += [
+            with_fingerprint(it) for it in self._queries.pending(now) if not isinstance(it, RequestShown)
+        ]
+        asked, members = {matter.id for matter in pending}, members_here(self._signer, now)
         changes: list[ChangeShown | PayeeProposed] = [
             *shown_at_node(node, now.wall_ms),
-            *changes_shown(node, judge.budget_time(now)),
+            *(
+                replace(it, end=it.end and at_air_gapped(it.end, members.me))
+                for it in changes_shown(node, judge.budget_time(now))
+            ),
         ]
         others: list[Matter] = [c for c in changes if "cancel" in (c.can or ()) and c.id not in asked]
         return NodeInbox(
@@ -69,10 +89,14 @@ class SignerInbox:
         if not matches:
             raise UsageError(
                 f"no bundle has brought anything with the id '{shown(typed, 64)}', and this device knows no payment "
-                "ids or keys; `assent pending` lists what is here",
+                "ids or keys; `assent pending` lists what is here, and `assent offline sign` reads a new bundle",
                 code="unknown-id" if digits else "invalid-id",
             )
         return only_match(matches, digits, "assent pending")
+
+    def bundle_of(self, entry: Matter | MemberChange) -> Path | None:
+        """Return the kept bundle of a payment, or None."""
+        return kept_bundle(self._signer.party.datadir, entry.id) if isinstance(entry, RequestShown) else None
 
     def ask(
         self, entry: Matter | MemberChange, owner: Owner, payee_files: Iterable[Path] = ()
@@ -113,6 +137,12 @@ class SignerInbox:
     def refuse(self, entry: Matter | MemberChange) -> None:
         """Store the owner's refusal. Raise StateError if it comes too late, or is not this owner's to give."""
         subject = bytes.fromhex(entry.id)
+        if isinstance(entry, RequestShown) and entry.state == State.MAY_BE_SIGNED:
+            raise StateError(
+                "this device has signed that payment, which cannot be taken back; to stop it, do not import the "
+                "answer, and run `assent cancel` on the first device",
+                code="command-not-applicable",
+            )
         if isinstance(entry, PayeeProposed):
             require_open(entry, consent=False)
         self._apply(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from assent._client.signing.events import still_text
 from assent._device.inbox.at_node import NodeInbox
@@ -31,24 +31,22 @@ __all__ = [
 NOTHING_WAITS = "nothing waits for you"
 
 
-def print_inbox(output: Output, inbox: NodeInbox, *, approves_requests: bool = True) -> None:
-    """Print a node's inbox. An air-gapped signer approves requests and wallets only with their bundle."""
+def print_inbox(
+    output: Output, inbox: NodeInbox, texts: Mapping[str, str] | None = None, more: Sequence[str] = ()
+) -> None:
+    """Print a node's inbox. `texts` replaces the text of pending entries, by id, and `more` follows the others."""
     people = people_in(inbox.members)
-    blocks = [
-        entry_text(output, matter, people, approves_requests=approves_requests) for matter in inbox.pending
-    ]
+    blocks = [(texts or {}).get(matter.id) or entry_text(output, matter, people) for matter in inbox.pending]
     text = "\n\n".join((*blocks, *map(member_text, inbox.member_changes)))
     facts = {"pending": inbox.pending, "member_changes": inbox.member_changes, "others": inbox.others}
     output.give(facts, text or NOTHING_WAITS)
-    print_others(
-        output,
-        [
-            other_request(matter.id, matter.sent_sats or 0, matter.approvals, matter.expires_at_ms)
-            if isinstance(matter, RequestShown)
-            else entry_text(output, matter, people)
-            for matter in inbox.others
-        ],
-    )
+    others = [
+        other_request(matter.id, matter.sent_sats or 0, matter.approvals, matter.expires_at_ms)
+        if isinstance(matter, RequestShown)
+        else entry_text(output, matter, people)
+        for matter in inbox.others
+    ]
+    print_others(output, [*others, *more])
 
 
 def print_others(output: Output, blocks: Iterable[str]) -> None:
@@ -71,19 +69,13 @@ def member_text(change: MemberChange) -> str:
     return f"{change_text(change, with_advice=False)}\n{to_answer(change.id)}"
 
 
-def entry_text(
-    output: Output, matter: Matter, people: Collection[str] = (), *, approves_requests: bool = True
-) -> str:
+def entry_text(output: Output, matter: Matter, people: Collection[str] = ()) -> str:
     """Return an entry of a list, with how to answer it."""
     if isinstance(matter, PayeeProposed):
         return payee_entry(matter)
     rows = [output.styled(output.amounts(text), level) for text, level in matter_rows(matter, people)]
-    if isinstance(matter, RequestShown | WalletProposed) and approves_requests:
+    if isinstance(matter, RequestShown | WalletProposed):
         rows.append(to_answer(matter.id, matter.expires_at_ms))
-    elif isinstance(matter, RequestShown | WalletProposed):
-        rows.append(
-            f"  to answer: `assent offline sign` with its bundle, by {local_date(matter.expires_at_ms)}"
-        )
     return "\n".join(rows)
 
 

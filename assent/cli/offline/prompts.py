@@ -17,7 +17,9 @@ from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import spend_rows
 from assent.cli.terminal import with_btc
 from assent.events import Level
+from cluster.admin.end_words import end_date
 from cluster.admin.node_facts import replaced_here
+from cluster.admin.policies import find_changes
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
@@ -42,12 +44,13 @@ class OwnerPrompts:
     """The terminal prompts of an air-gapped signer. Implements `cluster.features.airgap.device.owner.Owner`.
 
     `paired_charters` identifies, by charter hash, the wallets that the owner approved while joining. The owner
-    is not asked about those wallets again.
+    is not asked about those wallets again. With `rejects`, the owner has already rejected the payment.
     """
 
     output: Output
     signer: AirGappedSigner
     paired_charters: Container[bytes] = ()
+    rejects: bool = False
 
     def tell(self, text: str, level: Level = Level.INFO) -> None:
         """Print a message for the owner."""
@@ -103,12 +106,14 @@ class OwnerPrompts:
     def confirms(self, ticket: Ticket) -> Answer:
         """Have the owner approve a payment by typing its amount and the last characters of each address.
 
-        Typing `no` rejects the request. Three wrong entries raise Refused, which leaves the request undecided.
+        Typing `no` rejects the request. `later` or three wrong entries raise Refused, which leaves it undecided.
         """
-        self.tell(
-            "Copy your answers from the invoice or the payee's message, not from this screen. `no` rejects."
-        )
-        approves = all(self._passes(check) for check in checks_for(ticket))
+        if not self.rejects:
+            self.tell(
+                "Copy your answers from the invoice or the payee's message, not from this screen. `no` rejects, and "
+                f"`later` postpones; the request expires {end_date(ticket.expires_at_ms)}."
+            )
+        approves = not self.rejects and all(self._passes(check) for check in checks_for(ticket))
         me = ticket.wallet.charter.participant(self.signer.premises.node.me)
         if not approves and me is not None and ticket.subject.possible_without(frozenset({me})):
             self.tell("The other devices can still sign this payment without this one.", Level.WARNING)
@@ -120,6 +125,10 @@ class OwnerPrompts:
             typed = click.prompt(with_btc(_question(check), sys.stderr), err=True).strip()
             if typed.lower() == "no":
                 return False
+            if typed.lower() == "later":
+                raise Refused(
+                    "nothing was signed now; `assent pending` lists what waits", code="not-confirmed"
+                )
             if check.accepts(typed):
                 return True
             self.tell("That does not match this payment.", Level.WARNING)
@@ -165,6 +174,11 @@ class OwnerPrompts:
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask about a policy change. Return True to agree, False to reject, or None to decide later."""
         self._print_question(question)
+        for change in find_changes(self.signer.premises.node, question.subject.hex(), 0):
+            if change.earliest_ms is not None:
+                self.tell(
+                    f"  with its consents, it takes effect on {end_date(change.earliest_ms)} at the earliest"
+                )
         if not question.can_approve:
             self.tell("To agree, bring that file here, and repeat this command with --payee-file FILE.")
             return _decision("Answer no to refuse it", "no")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from assent._device.airgap.answering import answer_bundle, policy_proposal
+from assent._device.airgap.answering import BundleResult, answer_bundle, policy_proposal
 from assent._device.policies.policies import warn_of_pitfalls
 from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.reviewing import read_payee_files
@@ -146,6 +146,13 @@ def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOption
         partial(OwnerPrompts, output),
         output.report,
     )
+    output.give(give_answer(call, giving, result), "")
+    check_not_refused(result)
+
+
+def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, object]:
+    """Output the answer to a bundle, if there is one, and return the fields of the command's JSON result."""
+    output = call.output
     facts: dict[str, object] = {
         "state": result.state,
         "quorums": result.quorums,
@@ -161,7 +168,11 @@ def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOption
         facts |= give(
             call, giving, wrap(AnswerEnvelope(result.answer)), f"from-{result.signer}{suffix}.bundle"
         )
-    output.give(facts, "")
+    return facts
+
+
+def check_not_refused(result: BundleResult) -> None:
+    """Raise Refused if the bundle had a payment that this device did not sign."""
     if result.state == "refused":
         raise Refused(
             "this device did not sign; run `assent offline import` with its answer on an "

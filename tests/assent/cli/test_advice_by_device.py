@@ -46,8 +46,6 @@ SPEAKS_TO = {
         "cli/policy/shown.py",
     ),
 }
-# The one line for entries that a signer approves only with their bundle.
-ONLY_FOR_OTHERS = {"rows.py": {"offline sign"}}
 
 
 def sentences(file: Path) -> Iterator[str]:
@@ -70,7 +68,7 @@ def test_advice_names_only_commands_that_work_on_the_readers_device(device: str,
     files = list(ROOT.glob(pattern))
     assert files
     for file in files:
-        allowed = WORKS[device] | ONLY_FOR_OTHERS.get(file.name, set())
+        allowed = WORKS[device]
         assert [text for text in sentences(file) if advised(text) - allowed] == [], file
 
 

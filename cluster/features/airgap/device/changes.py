@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
-from cluster.admin.end_words import end_lines
+from cluster.admin.end_words import at_air_gapped, end_date, end_lines
 from cluster.admin.policy_ends import policy_end
 from cluster.errors import ConfigError
 from cluster.features.airgap.device.owner import Owner
@@ -38,7 +38,8 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
             missing.append(f"{remaining(standing.wait_ms)} of its cooldown")
         if missing:
             owner.tell(f"{_name(pending.terms.id)} waits for {' and '.join(missing)}")
-            for line in end_lines(policy_end(run.node, pending, standing, run.now.wall_ms), in_utc=True):
+            end = policy_end(run.node, pending, standing, run.now.wall_ms)
+            for line in end_lines(at_air_gapped(end, run.node.roster.name_of(run.node.me)), in_utc=True):
                 owner.tell(f"  {line}")
         else:
             _warn_of_silent_nodes(run, pending, owner)
@@ -118,9 +119,11 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
     if pending is None or pending is before:
         owner.tell("the policy is active")
         return
-    cooldown = remaining(changes.standing(pending, 0).rule.cooldown_ms)
+    cooldown_ms = changes.standing(pending, 0).rule.cooldown_ms
+    earliest = end_date(run.now.wall_ms + cooldown_ms, in_utc=True)
     owner.tell(
-        f"the policy is looser, so a cooldown applies: import the answer, and bring a new bundle {cooldown} after that"
+        "the policy is looser, so a cooldown applies: import the answer, and bring a new bundle "
+        f"{remaining(cooldown_ms)} after that, on {earliest} at the earliest"
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.admin.end_words import end_date
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import (
     OfflineRun,
@@ -87,7 +88,11 @@ def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
         made = "has its signatures" if change.body.edits.wallets else "is made"
         owner.tell(f"{name} {made}; this device is in epoch {handler.board.history.current.number}")
     if standing.answer is Answer.YES and standing.wait_ms and change.id in handler.board.open:
-        owner.tell(f"{name} is approved, but not signed; approve it again once its delay has passed")
+        due = end_date(run.now.wall_ms + standing.wait_ms, in_utc=True)
+        owner.tell(
+            f"{name} is approved, but not signed; approve it again once its delay has passed, "
+            f"with a bundle or members file exported after {due} (counted from the last bundle's date)"
+        )
     elif standing.is_signed and not handler.board.linked(change.id):
         owner.tell(f"{name} is signed here, and waits for the signatures of other nodes")
 

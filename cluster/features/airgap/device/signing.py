@@ -52,6 +52,8 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         if any(item.first is not None and _stored_signature(ticket, item) is None for item in chosen):
             chosen = _within_pool(run, ticket, chosen, owner)
         run.signed = _sign_quorums(run, ticket, chosen)
+    elif ticket.said_no:
+        owner.tell("Not signed, because you rejected it.")
     else:
         owner.tell("Not signed. This device's policy says:")
         for reason in ticket.judgement.reasons or ticket.judgement.codes:
