@@ -118,9 +118,12 @@ def _check(
         new = addresses.get(name.casefold())
         if new is None or names.get(old, "").casefold() == name.casefold() or labels.is_own(old):
             continue
-        advice = "pay that address, or give this payee another name"
+        # A hostile coordinator can show outdated reports, so the error must not vouch for the other address.
+        advice = "ask the payee before you pay that address, or use another name"
         if is_local and old in labels.addresses_named(name):
-            advice = f'pay that address; to pay it by name, first run `assent label {shown(old, 100)} ""`'
+            advice = (
+                f'ask the payee before you pay that address; then run `assent label {shown(old, 100)} ""`'
+            )
         raise UsageError(
             f"the nodes' payee {shown(name, 100)} is not {shown(old, 100)} but {new}; {advice}",
             code="payee-name-taken",
