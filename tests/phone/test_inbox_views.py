@@ -98,6 +98,7 @@ def test_a_change_is_approved_only_once_each_of_its_payee_files_is_shown(handler
         at.phone.idle()
         looked(at.phone, f"change-file-{name}")
     assert set(addresses(at.phone)) == {ACME, address(8), address(9)}
+    assert "not available" not in at.phone.text
     at.phone.press("Approve")
     at.phone.at("home")
     assert (

@@ -103,13 +103,13 @@ def test_treasurers_read_every_address_of_a_change_and_one_stops_it(company, ope
 
 
 def test_a_treasurer_chooses_the_payee_file_of_a_change_and_consents(company, opens, tmp_path):
-    desk, staff = company.desk("office"), [address(f"employee {number}") for number in range(3)]
+    desk, staff = company.desk("vault"), [address(f"employee {number}") for number in range(3)]
     file, profile = tmp_path / "staff.csv", tmp_path / "policy.yaml"
     file.write_text("\n".join(staff))
     [policy] = desk.ask("policy")["policies"]
     profile.write_text(policy["text"].replace("    - own\n", "    - own\n    - file:staff.csv\n", 1))
-    company("office", "policy", "set", str(profile), unlocks=True)
-    anna = opens("anna", "office wants looser rules")
+    company("vault", "policy", "set", str(profile), unlocks=True, exits=5)
+    anna = opens("anna", "vault wants looser rules")
     anna.reads("you must see the addresses")
     look(anna, "file-needed")
     anna.choose("Payee file", file)

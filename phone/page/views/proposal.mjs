@@ -101,7 +101,7 @@ const othersProgress = ({ state, node, needs, earliest_ms: earliestMs }, review)
 
 async function looserRules(app, matter, answer) {
   const { own, node: name, can = [] } = matter, review = await reviewOf(app, matter);
-  const files = reviewedFiles(matter.id), { destinations } = files ?? review ?? matter, needed = (files ?? matter).payee_files_needed ?? [];
+  const files = reviewedFiles(matter.id), { changes = [], destinations, payee_files_needed: needed = [] } = files ?? matter;
   const unseen = review || files ? 0 : matter.more_destinations ?? 0, needsFile = can.includes("consent") && needed.length > 0;
   const seen = { ...files && { payees: files.payees }, ...matter.more_destinations > 0 && { has_read_all: true } };
   const isListed = !review && matter.direction !== "unreadable";
@@ -112,7 +112,7 @@ async function looserRules(app, matter, answer) {
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
       needsFile ? fileChooser(app, matter, needed) : files && notice("info", t("places.file.matches")),
       !review && notice("bad", t("proposal.unreadable")),
-      (review || isListed) && differences({ limits: [], others: matter.changes ?? [], ...review, destinations }),
+      (review || isListed) && differences(review && !files ? review : { limits: [], others: changes, destinations }),
       unseen > 0 && notice("warn", t("places.more", { number: grouped(unseen) })),
       own ? ownProgress(matter, review) : othersProgress(matter, review),
     ],

@@ -9,6 +9,7 @@ from base64 import b64encode
 
 from msgspec import Struct, ValidationError, convert, to_builtins
 
+from cluster.admin.pending import Difference
 from cluster.admin.policies import change_texts, lists_in, payee_files
 from cluster.admin.replies import ChangeTexts
 from cluster.admin.request_fields import Json, id_of
@@ -19,6 +20,7 @@ from cluster.io.settings.user_files import unwrapped
 from cluster.protocol.messages.kinds import PolicyChange
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.signer.node.node import Node
+from policy.comparing.diff import compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.wording import shown
 from taproot import Network
@@ -34,7 +36,7 @@ class _File(Struct, frozen=True):
 def review_files(
     request: Json, change: ChangeTexts | PolicyChange, network: str, held: PayeeLists = NO_PAYEES
 ) -> dict[str, object]:
-    """Return all destinations of a change, the files that it still needs, and the `payees` that a consent carries.
+    """Return a change's differences and destinations, the files that it still needs, and the `payees` for a consent.
 
     `held` are the lists of this node's policies. Raise ConfigError if one of the request's `files` is invalid, and
     UsageError if the change does not name its digest.
@@ -43,8 +45,10 @@ def review_files(
     chosen = [_list_in(file, Network(network), old_text + new_text) for file in _files_in(request)]
     lists = (*held, *chosen)
     old = profile_of_texts(change.old_text, change.old_base, lists)
-    found = ChangedDestinations(old, profile_of_texts(change.text, change.base, lists), old_text, new_text)
+    new = profile_of_texts(change.text, change.base, lists)
+    found = ChangedDestinations(old, new, old_text, new_text)
     return {
+        "changes": to_builtins(Difference.all_of(compare(old, new))),
         "destinations": to_builtins(list(found)),
         "payee_files_needed": to_builtins(found.files_needed),
         "payees": {digest.hex(): b64encode(data).decode() for digest, data in chosen},
