@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 from e2e.joined import FRIEND
 from handset.browser import Browser, missing
+from ui.test_bookkeeping import address, chooses
 from ui.test_dashboard import confirms, look
 from worlds.btcd import program
 from worlds.desks import a_company
@@ -97,6 +98,28 @@ def test_the_page_shows_both(company):
         page.reads("REFUSED BEFORE: anna refused")
         page.reads("REPEAT: you approved")
         look(page, "refused-and-repeated")
+
+
+@pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}")
+def test_a_sender_reads_of_the_refusal_before_approving(company):
+    with (
+        closing(Browser(is_light=True)) as browser,
+        closing(browser.phone(company.desk("office").link(), width=1280, height=800)) as page,
+    ):
+        page.at("home")
+        page.press("Batch")
+        chooses(page, company, f"Ada,{address('Ada')},50000", f"Friend,{FRIEND},240000")
+        page.reads("REFUSED BEFORE: anna refused 250")
+        look(page, "batch-refused")
+        page.press("Cancel")
+        page.at("home")
+        page.press("Send")
+        page.type("To", FRIEND)
+        page.type("Amount", "240000")
+        page.press("Continue")
+        page.reads("REFUSED BEFORE: anna refused 250")
+        page.reads("this needs the approval of anna")
+        look(page, "draft-refused")
 
 
 def test_a_refused_key_names_who_refused_and_the_way_on(company):
