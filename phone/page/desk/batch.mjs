@@ -4,7 +4,7 @@ import { address, amount, button, card, details, el, facts, field, notice, typed
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
-import { confirm, notices, redraft, speeds, whoApproves } from "../views/review.mjs";
+import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
 import { claim, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
 import { stageOfPayment } from "../views/stages.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
@@ -90,7 +90,7 @@ export async function batchReview(app, one) {
       whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],
-    acts: [button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],
+    acts: [sendButton(app, one), button(t("do.cancel"), app.home, "no")],
   };
 }
 batchReview.live = true;

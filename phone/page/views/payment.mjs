@@ -8,11 +8,12 @@ import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
-import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
+import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
+import { onComputer } from "./technical.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
@@ -50,6 +51,12 @@ function whoActs(app, one) {
     switchOn(off.filter((name) => missing.includes(name))),
     awaitedRoles(request),
   ];
+}
+
+// A payment through channels can have no intent, so a terminal would not help it.
+function wantsIntent({ stage, payment, isByChannel }) {
+  const refusals = stage === "refused" && !isByChannel ? payment.approvals.filter((said) => said.decision === "refuse") : [];
+  return refusals.length > 0 && refusals.every((said) => lacksIntent(said.codes));
 }
 
 function nextStep(app, one) {
@@ -152,7 +159,7 @@ export async function payment(app, args) {
   if (!stage) return unknown(app, one);
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);
-  const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : `stage.${stage}.lead`;
+  const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : `stage.${stage}.lead`;
   const lead = [t(leadKey, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
   const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
   const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);
@@ -163,6 +170,7 @@ export async function payment(app, args) {
       alarm,
       app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
+      wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),

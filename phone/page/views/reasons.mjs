@@ -19,6 +19,9 @@ export const awaitedRoles = (request) =>
 // Why the node has no fresh view of the chain, and what to do about it.
 export const whyNoView = (codes) => codes.map((code) => `no-view.${code.replace("policy-chain-", "")}`).filter((key) => has(key)).map((key) => t(key));
 
+// The wallet service signs no intent, so only a terminal can pay under rules that demand one.
+export const lacksIntent = (codes = []) => codes.includes("policy-intent");
+
 // The kinds of refusal, by the start of their tags.
 const REFUSALS = {
   frozen: /^policy-(frozen|freeze)/, fee: /^policy-(fee|swap-fee|velocity-fees)/, amount: /^policy-amount/, budget: /^policy-(velocity|grant-)/,

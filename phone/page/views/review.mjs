@@ -6,10 +6,11 @@ import { firstDevice, moment, names, oneOf, quoted, withoutCommands } from "../w
 import { clock } from "./clock.mjs";
 import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
-import { whyRefused } from "./reasons.mjs";
+import { lacksIntent, whyRefused } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { stageOfPayment } from "./stages.mjs";
 import { awaitsChain } from "./stages.mjs";
+import { onComputer } from "./technical.mjs";
 
 const SPEEDS = [2, 6, 144];
 
@@ -23,8 +24,15 @@ export async function confirm(app, { spend, wallet }) {
   await (id || payment ? app.go("payment", { wallet, id: payment, request: id }) : app.go("history", { wallet }));
 }
 
-export const notices = (one) => one.notices.map(withoutCommands).filter(Boolean)
-  .map((line) => notice("warn", rich("review.notice", { first: firstDevice(), text: el("bdi", {}, line) })));
+// Sending stays possible, because this device does not know the others' rules.
+const intentNotice = ({ needs }) => lacksIntent(needs?.own_codes) &&
+  [notice("bad", t("intent.own", { first: firstDevice() })), onComputer([t("intent.command", { first: firstDevice() })])];
+
+export const sendButton = (app, one) =>
+  (lacksIntent(one.needs?.own_codes) ? button(t("intent.send"), () => confirm(app, one), "quiet key") : button(t("review.send"), () => confirm(app, one), "yes key"));
+
+export const notices = (one) => [intentNotice(one), one.notices.map(withoutCommands).filter(Boolean)
+  .map((line) => notice("warn", rich("review.notice", { first: firstDevice(), text: el("bdi", {}, line) })))];
 
 export function whoApproves({ needs }) {
   if (!needs) return false;
@@ -97,7 +105,7 @@ export async function review(app, one) {
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],
-    acts: [!doubt && !isOffline && button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],
+    acts: [!doubt && !isOffline && sendButton(app, one), button(t("do.cancel"), app.home, "no")],
   };
 }
 review.live = true;

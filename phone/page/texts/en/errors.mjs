@@ -11,6 +11,7 @@ export default {
   "error.backend-unreachable": "Your wallet cannot reach the Bitcoin network. Check the connection of {first}.",
   "error.never-synced": "Your wallet has not reached the Bitcoin network yet. Check the connection of {first}.",
   "error.not-a-payer": "This device is not allowed to send from this wallet. Send it from {first}.",
+  "error.intent-needed": "This needs a new signed intent, which this app cannot make, so use the terminal where the payment was made.",
   "error.member-suspended": "This device is suspended, so it can only look.",
   "error.file-unread": "The file could not be read. Choose it again.",
   "error.payee-list-changed": "This is not the proposed file: its addresses differ. Ask the proposer for the right one, or stop the change.",
