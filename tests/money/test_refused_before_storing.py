@@ -82,6 +82,17 @@ def test_a_forbidden_row_is_named_in_the_terminal_and_the_dashboard(under, polic
     assert (pocket.payments(), pocket.count_requests()) == ([], 0)
 
 
+def test_no_row_is_blamed_for_a_rule_on_the_hours(under):
+    pocket = under(POLICY + "zone: UTC\ndeny: [{name: closed, when: {hours: 00:00-24:00}}]\n")
+    file = base64.b64encode(write_bills(9_000, 20_000, 8_000)).decode()
+    refused = pocket("pay", "--batch", "bills.csv", *FEE, fails=4)
+    assert refused["outcome"] == "not_paid"
+    assert "line" not in refused["error"]["text"].replace("offline", "")
+    assert "forbidden_scripts" not in str(refused)
+    assert in_dashboard(pocket, "draft-batch", file=file, file_name="bills.csv")["code"] == "refused-by-nodes"
+    assert not pocket.payments()
+
+
 def test_of_two_rows_to_one_address_the_forbidden_one_is_named_before_an_intent_is_signed(under):
     pocket = under(CAPPED.replace("max_share: unlimited", "max_share: 10%") + "intents: {from: [client]}\n")
     Path("bills.csv").write_text(f"address,amount\n{ACME},9000sat\n{ACME},60000sat\n")

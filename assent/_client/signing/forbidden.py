@@ -12,7 +12,7 @@ from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import outputs_in
 from cluster.protocol.requests.subject import Subject
-from policy.judging.tags import OWNER_NO, PERSON_NO, WAIT_CANCELLED
+from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED
 from policy.profile.wording import place, sats
 from taproot import SpendOutput
 
@@ -22,6 +22,9 @@ _FACT = "forbidden_scripts"
 _SATS_FACT = "forbidden_sats"
 
 _MAX_NAMED = 3
+
+_ANY_CAUSE = frozenset({DENY, TIER, UNLESS})
+"""The tags of rules that may be about a payee, or about something that all rows share."""
 
 _REJECTIONS = frozenset({OWNER_NO, PERSON_NO, WAIT_CANCELLED})
 
@@ -95,6 +98,11 @@ def check_not_forbidden(
 
     if found := refused_alone(paid, why_refused):
         output, why = found
+        if _ANY_CAUSE.issuperset(tag for each in tags.values() for tag in each):
+            advice = "; the cause may be the day or the hour, so see `assent policy show` on a node"
+            others = sorted((it for it in paid if it is not output), key=lambda it: it.amount_sats)
+            if others and why_refused(others[:1]):
+                raise Refused(f"{why}, and not for one row alone{advice}", code="refused-by-nodes")
         raise _naming(f"{why}: {sats(output.amount_sats)} to {place(output)}{advice}", [output])
 
 
