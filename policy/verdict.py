@@ -53,7 +53,8 @@ class Judgement(Struct, frozen=True):
     notifications for the owner. If `freezes` is True, this node must freeze the wallet in the same commit.
     `role_wait` is the wait after which fewer roles must sign, if a tier has one. `tallies` counts the approvals
     of the tiers that lack some, and `awaited_people` names the approvers whose own approval is missing.
-    `opens_ms` is when the policy's days and hours begin again, if the spend waits for them.
+    `again_ms` is an earlier time at which to judge again, because of the policy's days and hours, and
+    `delay_since_ms` the start that they give the delay.
     """
 
     outcome: Outcome
@@ -72,7 +73,8 @@ class Judgement(Struct, frozen=True):
     role_wait: RoleWait | None = None
     tallies: tuple[Tally, ...] = ()
     awaited_people: tuple[str, ...] = ()
-    opens_ms: int | None = None
+    again_ms: int | None = None
+    delay_since_ms: int | None = None
 
     @property
     def codes(self) -> tuple[str, ...]:

@@ -118,6 +118,8 @@ def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> Verdic
         # Oracles are asked only about open requests.
         request_facts = replace(request_facts, chain=last_chain, chain_unknown=None)
     verdict = judge.with_channels(judge_open(profile, request_facts, replies.open_until_ms), subject)
+    if verdict.delay_since_ms is not None:
+        request_facts = replace(request_facts, waiting_since_ms=verdict.delay_since_ms)
     return VerdictShown(
         *facts,
         decision=verdict.outcome.name.lower(),

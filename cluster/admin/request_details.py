@@ -24,7 +24,7 @@ from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import State, Ticket
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, HOURS, OWNER_NO, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, OWNER_NO, awaits_chain
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
@@ -84,10 +84,10 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
 
 def _waits(judgement: Judgement, policy_ms: int, wall_ms: int) -> dict[str, object]:
     waits: dict[str, object] = {}
-    if HOURS in judgement.codes and (ends_ms := delay_end_in(judgement.reports)):
-        waits["wait_ms"] = max(0, ends_ms - wall_ms)  # a delay may follow the start of the hours
-    elif judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
-        waits["wait_ms"] = max(0, judgement.wait_until_ms - policy_ms)
+    if judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
+        # With days and hours, the node may judge again long before the end, which it reports rounded up to a minute.
+        least_ms = (delay_end_in(judgement.reports) or 0) - 60_000 - wall_ms
+        waits["wait_ms"] = max(0, judgement.wait_until_ms - policy_ms, least_ms)
     if (wait := judgement.role_wait) is not None and wait.left_ms:
         waits |= {"awaited_roles": list(wait.roles), "awaited_ms": wait.left_ms}
     return waits

@@ -11,7 +11,7 @@ from policy.judging.granting import Covered, covering, has_ordinary_fee
 from policy.judging.when_people import approvers, awaited_refusers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
-from policy.profile.wording import duration, remaining_of, shown
+from policy.profile.wording import duration, remaining, remaining_of, shown
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait
 from policy.verdict import Outcome, Reason, Tally
 
@@ -232,5 +232,8 @@ def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], 
     if now_ms < until_ms:
         left = remaining_of(until_ms - now_ms, wait.delay_ms)
         text = f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}: {left} left"
+        if now_ms < since_ms:  # the delay must lie within the policy's hours
+            starts = remaining(since_ms - now_ms)
+            text = f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}, starting in {starts}"
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], until_ms
     return [Reason(tags.WAIT, tier.line, f"tier `{tier.name}`: the delay is over", Outcome.APPROVE)], None

@@ -199,7 +199,7 @@ class Facts(Struct, frozen=True, dict=True):
     assumed_tip: int | None = None
     """The height from which a payment's last block counts in a test or a replay that has no facts of the chain."""
     calendar_ms: int | None = None
-    """A later time that conditions on days and hours read in place of the clock, to find out when they will hold."""
+    """Another time that conditions on days and hours read in place of the clock, to find out when they hold."""
 
     @property
     def height(self) -> int | None:

@@ -1,12 +1,13 @@
 """Lets a request that already waits stay open while only the policy's `days` and `hours` refuse it.
 
-That gives it no more than a new request would get when those hours begin. In particular, a delay that is over by
-then starts again, or a request from the last minute of a working day would be signed before anybody could cancel it.
+A delay must then lie within those hours, or a request from the last minute of a working day would be signed before
+anybody could cancel it. Its start is derived, not stored, so that this also holds on a node that was off at night.
 """
 
 from __future__ import annotations
 
 from datetime import datetime, time, timedelta
+from functools import cache
 
 from msgspec.structs import replace
 
@@ -18,58 +19,77 @@ from policy.profile.values import Hours
 from policy.profile.wording import remaining
 from policy.verdict import Judgement, Outcome, Reason
 
-_FINAL = frozenset({tags.PERSON_NO, tags.WAIT_CANCELLED, tags.WAIT_EXPIRED, tags.QUORUM_REJECTED})
-"""The refusals of one tier, which must stand even if another tier would match later."""
+_FINAL = frozenset({tags.WAIT_EXPIRED, tags.QUORUM_REJECTED})
+"""The refusals of one tier that must stand, as any rejection does, even if another tier would match later."""
 
 
 def judge_open(profile: Profile, facts: Facts, open_until_ms: int) -> Judgement:
     """Judge a request that is already open until `open_until_ms`, or any other one if that is 0."""
-    result = judge(profile, facts)
-    if result.outcome is not Outcome.REFUSE or not open_until_ms:
-        return result
-    return _until_open(result, profile, facts, open_until_ms)
-
-
-def _until_open(refusal: Judgement, profile: Profile, facts: Facts, expires_ms: int) -> Judgement:
-    """Return a judgement that waits for the policy's hours, or `refusal` if waiting until `expires_ms` cannot help."""
-    clock = facts.clock
+    result, clock = judge(profile, facts), facts.clock
     if clock is None or clock.in_doubt or facts.is_offline or facts.spend.channel_payment is not None:
-        return refusal
-    if refusal.freezes or not _FINAL.isdisjoint(refusal.codes):
-        return refusal
-    for opens_ms in sorted(_boundaries(profile, clock.now_ms)):
-        if clock.now_ms < opens_ms < expires_ms:
-            then = judge(profile, replace(facts, calendar_ms=opens_ms))
-            if then.outcome is not Outcome.REFUSE:
-                waiting = _waiting(then, profile, facts, clock.now_ms, opens_ms)
-                return replace(waiting, notices=refusal.notices, freezes=False)
-    return refusal
+        return result
+    if result.outcome is Outcome.REFUSE:
+        is_final = result.freezes or _FINAL.intersection(result.codes) or any(not p.yes for p in facts.people)
+        waiting = None if is_final else _until_open(profile, facts, clock.now_ms, open_until_ms)
+        return result if waiting is None else replace(waiting, notices=result.notices)
+    has_delay = facts.waiting_since_ms is not None or result.wait_until_ms is not None
+    if not has_delay or not _boundaries(profile, clock.now_ms):
+        return result
+    moved = _with_delay_in_hours(profile, facts, clock.now_ms)
+    return result if moved is None else replace(moved, again_ms=result.wait_until_ms)
 
 
-def _waiting(then: Judgement, profile: Profile, facts: Facts, now_ms: int, opens_ms: int) -> Judgement:
+def _until_open(profile: Profile, facts: Facts, now_ms: int, expires_ms: int) -> Judgement | None:
+    """Return a judgement that waits for the policy's hours, or None if waiting until `expires_ms` cannot help."""
+    later = (ms for ms in _boundaries(profile, now_ms) if now_ms < ms < expires_ms)
+    opens_ms = next((ms for ms in later if _is_open(profile, facts, ms)), None)
+    if opens_ms is None:
+        return None
+    then = _with_delay_in_hours(profile, replace(facts, calendar_ms=opens_ms), now_ms)
+    # A night must not count towards `or_after`, since the awaited node's owner is away too.
+    if then is None or then.outcome is Outcome.REFUSE or then.role_wait is not None:
+        return None
+    if (ends_ms := max(opens_ms, then.wait_until_ms or 0)) >= expires_ms:
+        return None
     text = f"this is outside the policy's days or hours, which begin again in {remaining(opens_ms - now_ms)}"
-    if facts.waiting_since_ms is None or (then.wait_until_ms or 0) <= opens_ms:
-        anew = replace(facts, calendar_ms=opens_ms, waiting_since_ms=None, first_delayed_ms=None)
-        delay_ms = (judge(profile, anew).wait_until_ms or now_ms) - now_ms
-        text += "; the tier's delay then starts again" if delay_ms else ""
-        asking = tuple(reason for reason in then.reasons if reason.outcome is Outcome.ASK)
-        then = replace(then, reasons=asking, wait_until_ms=opens_ms + delay_ms)
     reasons = (Reason(tags.HOURS, 0, text, Outcome.WAIT), *then.reasons)
     return replace(
-        then, outcome=Outcome.WAIT, reasons=reasons, booking=None, role_wait=None, opens_ms=opens_ms
+        then, outcome=Outcome.WAIT, reasons=reasons, booking=None, wait_until_ms=ends_ms, again_ms=opens_ms
     )
 
 
-def _boundaries(profile: Profile, now_ms: int) -> set[int]:
-    """Return the times, from today until a week later, at which a condition on days or hours can change."""
-    times = set() if profile.base is None else _boundaries(profile.base, now_ms)
+def _with_delay_in_hours(profile: Profile, facts: Facts, now_ms: int) -> Judgement | None:
+    """Judge with the first start from which the delay runs wholly within the hours, or return None if it has none."""
+    anew = replace(facts, waiting_since_ms=None, first_delayed_ms=None)
+    delay_ms = (judge(profile, anew).wait_until_ms or now_ms) - now_ms
+    since_ms = now_ms if facts.waiting_since_ms is None else facts.waiting_since_ms
+    times = [since_ms, *(ms for ms in _boundaries(profile, since_ms) if ms > since_ms)]
+    is_open = cache(lambda ms: _is_open(profile, anew, ms))
+    for start_ms in times:
+        ends_ms = start_ms + delay_ms
+        if all(map(is_open, (*(ms for ms in times if start_ms <= ms < ends_ms), ends_ms))):
+            first_ms = min(since_ms, facts.first_delayed_ms or since_ms)  # `expires` counts from it
+            if facts.calendar_ms is not None:  # refuse now what would have expired by then
+                first_ms -= max(ends_ms, facts.calendar_ms) - now_ms
+            moved = judge(profile, replace(facts, waiting_since_ms=start_ms, first_delayed_ms=first_ms))
+            return replace(moved, delay_since_ms=start_ms)
+    return None
+
+
+def _is_open(profile: Profile, facts: Facts, at_ms: int) -> bool:
+    return judge(profile, replace(facts, calendar_ms=at_ms)).outcome is not Outcome.REFUSE
+
+
+def _boundaries(profile: Profile, from_ms: int) -> list[int]:
+    """Return the times, from that day until a week later, at which a condition on days or hours can change."""
+    times = [] if profile.base is None else _boundaries(profile.base, from_ms)
+    if profile.zone is None:
+        return times
     minutes = {0 for clause in profile.clauses if clause.key == "days"}
     for clause in profile.clauses:
         if isinstance(clause.value, Hours):
             minutes |= {clause.value.start, clause.value.end}
-    if profile.zone is None:
-        return times
     zone = profile.zone.tz
-    midnight = datetime.combine(datetime.fromtimestamp(now_ms // 1000, zone), time(), zone)
+    midnight = datetime.combine(datetime.fromtimestamp(from_ms // 1000, zone), time(), zone)
     moments = (midnight + timedelta(days=day, minutes=minute) for day in range(8) for minute in minutes)
-    return times | {int(moment.timestamp()) * 1000 for moment in moments}
+    return sorted({*times, *(int(moment.timestamp()) * 1000 for moment in moments)})

@@ -147,14 +147,11 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     assert "still needed: the owner of security must" in page.types("approve ID", WAITS)["operations"]
     page.until("pending", "security", "still needed: the owner of security must")
     assert "still needed: the policy's delay ends" in page.types("approve ID --number", WAITS)["security"]
-    # The nodes next look at it in the evening, so it waits for the morning, and for the delay once more.
+    # The nodes next look at it in the evening, so it waits for the morning.
     page.let_pass(12 * HOUR_S)
     for node in ("treasury", "operations", "security", "audit"):
         page.until("explain ID", node, "(?s)status: waiting for the days and hours.*wait until then")
     page.let_pass(9 * HOUR_S + 60)
-    for node in ("treasury", "operations", "security", "audit"):
-        page.until("explain ID", node, "status: waiting for the policy's delay")
-    page.let_pass(2 * HOUR_S + 60)
     chain.see(r"block \d+: ")
     page.until(page.take("payments")[0], "desk", r"confirmed.* 300_000_000sat")
     assert page.left == []

@@ -158,7 +158,7 @@ class PolicyJudge(Timekeeper):
 
     def _judge_again_at_ms(self, result: PolicyJudgement, facts: Facts, now: Now) -> int | None:
         """Return the time on the policy clock at which the next of a judgement's delays or refusals ends, or None."""
-        ends = [ms + self._ahead_ms for ms in (result.wait_until_ms, result.opens_ms) if ms is not None]
+        ends = [ms + self._ahead_ms for ms in (result.wait_until_ms, result.again_ms) if ms is not None]
         if result.role_wait is not None and result.role_wait.left_ms:
             ends.append(self.budget_time(now) + result.role_wait.left_ms)
         if result.outcome is Outcome.ASK:

@@ -66,7 +66,7 @@ from cluster.signer.node.precedents import Precedents
 from cluster.signer.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.waits import Waits
 from policy.judging.rescuing import is_rescue
-from policy.judging.tags import HOURS, WAIT, awaits_chain
+from policy.judging.tags import HOURS, awaits_chain
 from taproot import OutPoint
 
 if TYPE_CHECKING:
@@ -378,8 +378,6 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Apply a stored verdict to its request. A refusal marks the request refused and counts as a failure."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
-        if entry.decision == Decision.WAIT and HOURS in entry.codes and WAIT not in entry.codes:
-            self._waits.stop(entry.spend_id, ticket.request_id)  # see `policy.judging.opening_hours`
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
             return
         ticket.state = State.REFUSED

@@ -401,6 +401,11 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(profile(text), known).outcome is Outcome.APPROVE
         assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
+    if name == "calendar_ms":  # only conditions on the date and time use it
+        hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))
+        assert judge(hours, ALL_KNOWN).outcome is Outcome.APPROVE
+        assert judge(hours, replace(ALL_KNOWN, **change_)).outcome is Outcome.REFUSE
+        return
     broken = replace(ALL_KNOWN, **change_)
     for made in (USES_ALL, profile(deny("when: {bump: true}").replace("own]", "anyone]"))):
         found = judge(made, broken)

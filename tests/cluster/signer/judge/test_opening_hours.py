@@ -137,17 +137,49 @@ def test_an_approval_at_night_is_signed_in_the_morning(text):
     assert office.is_signed_by("thu 7:00")
 
 
-def test_a_delay_that_outlasts_the_night_runs_on():
-    office = Office(policy("{ask: {people: {treasurer: 1}}, wait: {delay: 24h}}")).pays("wed 10:00")
+@pytest.mark.parametrize(
+    "then",
+    [
+        "{ask: {people: {treasurer: 1}}, wait: {delay: 13h}}",
+        "{ask: {people: {treasurer: 1}}, wait: {delay: 2h, expires: 6h}}",
+        ASKS + "\n    quorum: {roles: [security], or_after: 12h}",
+    ],
+    ids=["long delay", "expiry", "or_after"],
+)
+def test_the_night_neither_shortens_a_wait_nor_extends_an_expiry(then):
+    office = Office(policy(then)).pays("wed 18:01")
     assert not office.is_signed_by("wed 23:00")
     office.reply("ann")
-    assert not office.is_signed_by("thu 7:00", "thu 9:59")
-    assert office.is_signed_by("thu 10:01")
+    assert office.verdict.decision is Decision.REFUSE
+    assert not office.is_signed_by("thu 7:02", "thu 9:01")
 
 
-def test_a_rejection_stands_although_the_tier_of_the_morning_asks_nobody():
-    by_day = "  - {name: day, when: {pays_only: [friends, own]}, then: approve}\n"
-    office = Office(policy(ASKS, by_day, ", hours: 19:00-07:00")).pays("wed 23:00")
+def test_nodes_that_were_off_at_night_count_the_delay_from_the_morning_too():
+    office = Office().pays("wed 18:58")
+    assert delay_end_in(office.verdict.codes) == at("thu 9:00")
+    office.reply("ann", "ben")
+    for name in office.node_names:
+        office.stop(name)
+    assert not office.is_signed_by("thu 7:00")
+    for name in office.node_names:
+        office.restart(name)
+    assert not office.is_signed_by("thu 7:01", "thu 7:02", "thu 8:59")
+    assert office.is_signed_by("thu 9:01")
+
+
+def test_a_delay_that_ran_in_working_hours_is_not_repeated():
+    office = Office().pays("wed 10:00")
+    assert not office.is_signed_by("wed 12:01", "wed 22:00")
+    office.reply("ann", "ben")
+    assert not office.is_signed_by("thu 6:59")
+    assert office.is_signed_by("thu 7:00")
+
+
+@pytest.mark.parametrize("time", ["wed 21:30", "wed 22:30"], ids=["in its tier", "when no tier matches"])
+def test_a_rejection_stands_although_the_tier_of_the_morning_asks_nobody(time):
+    by_day = "  - {name: day, when: {pays_only: [friends, own], hours: 07:00-19:00}, then: approve}\n"
+    office = Office(policy(ASKS, by_day, ", hours: 19:00-22:00")).pays("wed 21:00")
+    assert not office.is_signed_by(time)
     office.reply("ann", yes=False)
     assert not office.is_signed_by("thu 7:00")
 
