@@ -225,7 +225,9 @@ class PolicyJudge(Timekeeper):
             return Judgement(Decision.WAIT, (tags.CHAIN_FRESH,), profile.digest, (text,))
         decision = Decision(int(result.outcome))
         again_at_ms = self._judge_again_at_ms(result, facts, now)
-        shadow = self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts)
+        shadow = self.shadow.look(
+            subject.request_id, subject.wallet.wallet_id, decision, facts, replies.open_until_ms
+        )
         lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
         return judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
 

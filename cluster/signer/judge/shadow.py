@@ -13,7 +13,7 @@ from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.signer.judge.profiles import ReadPolicy
 from policy.judging.facts import Facts
-from policy.judging.judge import judge
+from policy.judging.opening_hours import judge_open
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
@@ -117,7 +117,7 @@ class Shadow:
     # Judging.
 
     def look(
-        self, request_id: bytes, wallet_id: bytes, active: Decision, facts: Facts
+        self, request_id: bytes, wallet_id: bytes, active: Decision, facts: Facts, open_until_ms: int
     ) -> ShadowVerdict | None:
         """Try the draft policy on a request, and return its verdict if it fails or disagrees with `active`.
 
@@ -126,7 +126,7 @@ class Shadow:
         key = self._key_for(wallet_id)
         if key is None:
             return None
-        verdict = self._evaluate(key, active, facts)
+        verdict = self._evaluate(key, active, facts, open_until_ms)
         if (request_id, int(verdict.decision), int(active)) in self._recorded.get(key, ()):
             return None
         return verdict if verdict.decision is not active or verdict.note else None
@@ -146,9 +146,9 @@ class Shadow:
             self._parsed[key] = self._read(record.text, record.base, lists)
         return self._parsed[key]
 
-    def _evaluate(self, key: bytes, active: Decision, facts: Facts) -> ShadowVerdict:
+    def _evaluate(self, key: bytes, active: Decision, facts: Facts, open_until_ms: int) -> ShadowVerdict:
         try:
-            result = judge(self._draft(key), facts)
+            result = judge_open(self._draft(key), facts, open_until_ms)
             return ShadowVerdict(Decision(int(result.outcome)), active, result.codes[:MAX_CODES])
         except Exception as fault:
             # Record only the exception's type, since its text could contain anything.

@@ -13,8 +13,11 @@ from worlds.spends import STRANGER
 
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.shadows import ShadowDifference
+from cluster.protocol.records.table import read
 from cluster.protocol.requests.intents import sign_intent
 from cluster.protocol.requests.report_codes import delay_end_in
+from cluster.signer.judge.shadow import SetShadow
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 DAY_MS = 86_400_000
@@ -165,6 +168,36 @@ def test_nodes_that_were_off_at_night_count_the_delay_from_the_morning_too():
         office.restart(name)
     assert not office.is_signed_by("thu 7:01", "thu 7:02", "thu 8:59")
     assert office.is_signed_by("thu 9:01")
+
+
+@pytest.mark.parametrize(
+    ("closed", "delay", "ends"), [("00:00-06:00", "24h", "thu 11:31"), ("12:00-13:00", "2h", "wed 13:31")]
+)
+def test_a_delay_that_ends_within_the_hours_keeps_its_end(closed, delay, ends):
+    text = policy(f"{{wait: {{delay: {delay}}}}}", NIGHT.replace("19:00-07:00", closed))
+    assert Office(text).pays("wed 11:30").is_signed_by(ends)
+
+
+def test_no_request_is_kept_open_until_a_rule_freezes_the_wallet():
+    rules = NIGHT.replace("]", ", {name: alarm, when: {hours: 00:00-05:00}, then: freeze}]")
+    office = Office(policy("{wait: {delay: 2h}}", rules)).pays("wed 18:00")
+    assert not office.is_signed_by("wed 20:01", "thu 1:00")
+    assert office.verdict.decision is Decision.REFUSE
+    assert not any(office.node(name).judge.frozen(office.wallet.wallet_id) for name in office.node_names)
+
+
+def test_the_tier_of_the_morning_carries_no_long_delay_through_the_night():
+    slow = "  - {name: slow, when: {pays_only: [friends, own]}, then: {wait: {delay: 12h}}}\n"
+    office = Office(policy(ASKS, slow + NIGHT, ", hours: 07:00-08:00")).pays("wed 18:58")
+    assert not office.is_signed_by("thu 6:59")
+    assert office.verdict.decision is Decision.REFUSE
+
+
+def test_an_equal_draft_policy_agrees_all_night():
+    office = Office(text := policy("{wait: {delay: 2h}}"))
+    office.answer("treasury", SetShadow(text, "", office.wallet.wallet_id))
+    assert office.pays("wed 18:00").is_signed_by("wed 20:01", "thu 7:00", "thu 9:01")
+    assert not any(isinstance(read(record), ShadowDifference) for record in office.seats["treasury"].disk)
 
 
 def test_a_delay_that_ran_in_working_hours_is_not_repeated():
