@@ -23,6 +23,8 @@ _SATS_FACT = "forbidden_sats"
 
 _MAX_NAMED = 3
 
+_AMOUNT_TAGS = ("policy-amount", "policy-tier-sent", "policy-tier-total")
+
 _ANY_CAUSE = frozenset({DENY, TIER, UNLESS})
 """The tags of rules that may be about a payee, or about something that all rows share."""
 
@@ -45,10 +47,10 @@ def _naming(text: str, outputs: Sequence[SpendOutput]) -> Refused:
 
 
 def name_row(error: Refused, places: Mapping[tuple[bytes, int], str]) -> bool:
-    """Start an error's text with the place of its first forbidden script and amount. Return False if it has none."""
+    """Start an error's text with the places of the forbidden outputs that it names. Return False if it has none."""
     scripts, amounts = forbidden_scripts(error), error.facts.get(_SATS_FACT)
-    where = places.get((scripts[0], amounts[0])) if scripts and isinstance(amounts, list) else None
-    if where:
+    outputs = zip(scripts[:_MAX_NAMED], amounts if isinstance(amounts, list) else (), strict=False)
+    if where := " and ".join(filter(None, map(places.get, outputs))):
         error.args = (one_line(f"{where}: {error}; nobody was paid, so correct it or leave it out"),)
     return bool(where)
 
@@ -98,7 +100,9 @@ def check_not_forbidden(
 
     if found := refused_alone(paid, why_refused):
         output, why = found
-        if _ANY_CAUSE.issuperset(tag for each in tags.values() for tag in each):
+        if any(tag.startswith(_AMOUNT_TAGS) for each in tags.values() for tag in each if tag in why):
+            advice = "; the amount is more than the policies allow for this payee"
+        elif _ANY_CAUSE.issuperset(tag for each in tags.values() for tag in each):
             advice = "; the cause may be the day or the hour, so see `assent policy show` on a node"
             others = sorted((it for it in paid if it is not output), key=lambda it: it.amount_sats)
             if others and why_refused(others[:1]):
