@@ -31,7 +31,7 @@ from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.log import Record
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
-from cluster.signer.node.ticket import Ticket, TicketTrace
+from cluster.signer.node.ticket import State, Ticket, TicketTrace
 from cluster.signer.node.wallet_proposals import WalletProposal
 
 if TYPE_CHECKING:
@@ -193,20 +193,23 @@ class NodeQueries:
         return [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
-        live = self._node.signing.tickets.live()
-        return OpenRequests(
-            [self._ticket(ticket, now) for ticket in live if ticket.expires_at_ms >= now.wall_ms]
-        )
+        listed = self._node.signing.tickets.listed(now.wall_ms)
+        return OpenRequests([self._ticket(ticket, now) for ticket in listed])
 
     def found(self, prefix: str, now: Now) -> list[Matter]:
         """Summarize what has an id that starts with `prefix`. A request is also found by its txid and spend id."""
         plans, tickets = self._node.keygen.plans, self._node.signing.tickets
+        listed = {ticket.request_id for ticket in tickets.listed(now.wall_ms)}
         matches = [
             *(self._plan(plan) for key, plan in plans.items() if key.hex().startswith(prefix)),
             *(
                 self._ticket(ticket, now)
                 for key, ticket in tickets.whole.items()
-                if key.hex().startswith(prefix) or ticket.subject.has_transaction(prefix)
+                if key.hex().startswith(prefix)
+                or (
+                    ticket.subject.has_transaction(prefix)
+                    and (key in listed or ticket.state is not State.OPEN)
+                )
             ),
             *(self._ticket(trace, now) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
             *payees_shown(self._node, now.wall_ms, prefix),

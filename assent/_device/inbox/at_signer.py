@@ -57,8 +57,8 @@ class SignerInbox:
         # Every open payment waits for the owner here, even if the policy does not ask.
         pending = [
             self._queries.matter(ticket.request_id, judge.budget_time(now), ticket.judgement.question, now)
-            for ticket in node.signing.tickets.live()
-            if ticket.state is State.OPEN and ticket.expires_at_ms >= now.wall_ms
+            for ticket in node.signing.tickets.listed(now.wall_ms)
+            if ticket.state is State.OPEN
         ]
         pending += [
             with_fingerprint(it) for it in self._queries.pending(now) if not isinstance(it, RequestShown)

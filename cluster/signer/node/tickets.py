@@ -122,6 +122,19 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Return the requests that can still be signed, oldest first."""
         return [ticket for ticket in self.whole.values() if ticket.live]
 
+    def listed(self, wall_ms: int) -> list[Ticket]:
+        """Return the unexpired requests to show. Of open ones with one PSBT, client and note, the last to expire.
+
+        A client asks again to outlast a delay. Its first request stays open, since closing it could restart the delay.
+        """
+        latest: dict[object, Ticket] = {}
+        for ticket in (ticket for ticket in self.live() if ticket.expires_at_ms >= wall_ms):
+            same = ticket.psbt_id, ticket.subject.client, ticket.subject.note, ticket.judgement.asks_owner
+            key = same if ticket.state is State.OPEN else ticket.request_id
+            if ticket.expires_at_ms >= latest.get(key, ticket).expires_at_ms:
+                latest[key] = ticket
+        return list(latest.values())
+
     def knows_spend(self, spend_ids: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
         """Return True if this node received a request with one of these spend ids, whatever its verdict."""
         judged = (item.judged.spend_id for item in self.whole.values() if item.judged is not None)

@@ -335,15 +335,9 @@ class Verdicts:
         )
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return an approval prompt for each request that awaits the owner. Requests with the same PSBT, client
-        and note get one prompt, for the latest.
-        """
-        waiting = {
-            (ticket.psbt_id, ticket.subject.client, ticket.subject.note): ticket
-            for ticket in self._tickets.live()
-            if ticket.state is State.OPEN and ticket.expires_at_ms >= wall_ms and ticket.judgement.asks_owner
-        }
-        return tuple(map(self.question, waiting.values()))
+        """Return an approval prompt for each listed request that awaits the owner."""
+        waiting = (ticket for ticket in self._tickets.listed(wall_ms) if ticket.state is State.OPEN)
+        return tuple(self.question(ticket) for ticket in waiting if ticket.judgement.asks_owner)
 
     # Helpers.
 
