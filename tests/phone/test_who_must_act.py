@@ -8,7 +8,7 @@ import pytest
 from handset.standin import PAGE
 from msgspec import to_builtins
 
-from cluster.protocol.requests.still_needed import Act, StillNeeded
+from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
 
 pytestmark = pytest.mark.skipif(
     not shutil.which("node"), reason="NO TEST OF THE WORDS: node is not installed"
@@ -17,8 +17,8 @@ pytestmark = pytest.mark.skipif(
 TREASURER = Act("approve", 1, ("ben", "cara"), "treasurer", 1, 2)
 
 
-def said(expression):
-    module = json.dumps((PAGE / "views" / "still.mjs").as_uri())
+def said(expression, view="still.mjs"):
+    module = json.dumps((PAGE / "views" / view).as_uri())
     script = f"import({module}).then((page) => console.log(JSON.stringify({expression} ?? null)))"
     return json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
 
@@ -34,6 +34,19 @@ def test_people_come_before_devices_and_only_devices_call_for_a_trip():
         "“vault” must take part but is not connected, so switch it on.",
     ]
     assert said(f"[{answers(TREASURER)}, {answers(cold, TREASURER)}].map(page.needsDevices)") == [False, True]
+
+
+def test_a_refusal_that_leaves_no_quorum_is_named_and_calls_for_no_trip():
+    act = Act("reconsider", 1, ("audit",))
+    blocked = {"still": to_builtins(StillNeeded((act,), None, sentence(act)))}
+    [line] = said(f"page.stillLines({json.dumps(blocked)})")
+    assert "quorum can sign without audit" in line and "withdraw" in line
+    assert said(f"page.needsDevices({json.dumps(blocked)})") is False
+    requests = [
+        {"state": "open", "decision": decision, "approvals": blocked} for decision in ("wait", "refuse")
+    ]
+    stages = f"{json.dumps(requests)}.map((one) => page.stageOfRequest(one))"
+    assert said(stages, "stages.mjs") == ["waiting", "blocked"]
 
 
 def test_an_unknown_demand_leaves_the_count_of_nodes_in_place():

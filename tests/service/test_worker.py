@@ -147,6 +147,15 @@ def test_a_delay_shorter_than_the_first_request_pays_once(make: MakePocket) -> N
     assert (paid_sats(pocket), pocket.troubles()) == ([30_000], [])
 
 
+def test_the_list_says_when_only_a_delay_is_left(make: MakePocket) -> None:
+    pocket = make(POLICY.replace("then: approve", "then: {wait: {delay: 2h}}"))
+    pay(pocket, 30_000)
+    assert pocket("payments")["payments"][0]["status"] == "awaiting_approval"
+    assert run(["payments", "--datadir", "client"]) == 0
+    shown = pocket.capsys.readouterr().out
+    assert "waiting for a delay" in shown and "only time is still needed: the policy's delay ends" in shown
+
+
 def test_cancel_closes_every_request_of_a_delayed_payment(make: MakePocket) -> None:
     pocket = make(INHERITANCE)
     pay_as_heir(pocket, "command")

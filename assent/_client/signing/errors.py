@@ -43,6 +43,10 @@ def outcome_error(
         return PeerError(silence, code="coordinator-unreachable")
     asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
     advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
+    if (still := verdicts.still_needed(view)) is not None and still.is_blocked:
+        refusing = ", ".join(verdicts.named(Decision.REFUSE))
+        lead = f"request {short_request_id(view)} is refused by {refusing}"
+        return NoQuorum("; ".join([lead, still.text, *advice]))
     if (awaited := verdicts.signers_awaited()) is not None:
         return Waiting("; ".join([awaited.describe(), *advice]), code="awaiting-approval")
     if asking and verdicts.willing() >= verdicts.needed(view):

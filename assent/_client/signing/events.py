@@ -11,7 +11,7 @@ from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
-from cluster.protocol.requests.still_needed import StillNeeded
+from cluster.protocol.requests.still_needed import NO_QUORUM, StillNeeded
 from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_FRESH, CHAIN_TAGS, awaits_chain
 
@@ -27,6 +27,8 @@ APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 
 IN_THE_APP = "approve it in the app"
 """What a phone's owner does instead of running `assent approve`."""
+
+_DELAY_ENDS = "the policy's delay ends at"
 
 
 def with_codes(text: str, codes: Collection[str]) -> str:
@@ -59,7 +61,19 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_
 
 def delay_text(ends_ms: int) -> str:
     """Return the sentence that says when a policy's delay ends."""
-    return f"the policy's delay ends at {local_date(ends_ms)}"
+    return f"{_DELAY_ENDS} {local_date(ends_ms)}"
+
+
+def is_only_delay(awaited: str) -> bool:
+    """Return True if a text from `still_text` or `awaited_text` names nobody who must act. A delay comes last."""
+    return awaited.startswith(_DELAY_ENDS)
+
+
+def awaited_line(awaited: str, lead: str = "still needed") -> str:
+    """Introduce what a request waits for, with `lead` if somebody must act. Stored and relayed, it is only text."""
+    if awaited.startswith(NO_QUORUM):
+        return awaited
+    return f"{'only time is still needed' if is_only_delay(awaited) else lead}: {awaited}"
 
 
 def still_text(still: StillNeeded) -> str:
@@ -229,7 +243,7 @@ class ActsAwaited(Event, frozen=True):
     def describe(self) -> str:
         """Return who must still act, by when, and how."""
         how = f" (approvers {self.command} on their own devices)" if self.command else ""
-        return f"still needed by {local_date(self.expires_at_ms)}: {self.acts}{how}"
+        return awaited_line(self.acts, f"still needed by {local_date(self.expires_at_ms)}") + how
 
 
 class ApprovalsMissing(Event, frozen=True):

@@ -27,6 +27,7 @@ from assent._client.signing.events import (
     RepeatReported,
     RequestIdentified,
     SignersAwaited,
+    is_only_delay,
     lacking_view,
     needs_owner,
     still_text,
@@ -53,6 +54,7 @@ from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
 
 __all__ = [
+    "LAPSED",
     "NodeVerdict",
     "Verdicts",
     "awaited_text",
@@ -65,6 +67,9 @@ __all__ = [
 _HOLDING = (Decision.ASK, Decision.WAIT)
 
 _UNUSABLE = frozenset({"unreachable", "version-mismatch", "misbehaved"})
+
+LAPSED = "approval-lapsed"
+"""The code of a person's approval that the nodes no longer count."""
 
 
 class _HasNodes(Protocol):
@@ -134,7 +139,8 @@ class Verdicts:
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
         if ASK_NUMBER in codes or ({ASK, NEEDS_OWNER} & codes and self._owners_needed(self._still)):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
-        if view.open and not all(awaits_chain(each) for _, each in self._deciding(_HOLDING)):
+        is_held = not all(awaits_chain(each) for _, each in self._deciding(_HOLDING))
+        if view.open and (is_held or (self._still is not None and self._still.is_blocked)):
             after[:0] = self.approvals_missing(view)
         if view.open and self.have_answered() and (awaited := self.signers_awaited()):
             # Each renewed verdict gives a slightly different time, which is no news.
@@ -145,8 +151,10 @@ class Verdicts:
     def missing_nodes(self, view: SigningView) -> list[Event]:
         """Return `[NodesAwaited]` the first time that signing is blocked by unreachable nodes, and otherwise `[]`."""
         away = self.reached("unreachable")
-        if not away or not view.open:
+        if not away or not view.open or view.is_over(now().wall_ms):
             return []
+        if self.names(Decision.REFUSE) and not self.have_answered():
+            return []  # the others may refuse too, and then nobody needs to fetch a device
         usable = sum(node.reach != "unreachable" and not node.refuses for node in self._nodes.values())
         if (still := self.still_needed(view)) is not None:
             away = [name for name in away if name in still.names("connect")]
@@ -214,6 +222,8 @@ class Verdicts:
         Approvers are left to `approvals_missing`, unless the verdicts do not say which are needed.
         """
         still, command = self.still_needed(view), f"run `assent approve {short_request_id(view)}`"
+        if still is not None and (refusing := still.names("reconsider")):
+            return [f"to go on, {owners_advice(refusing, self._phones, command, '')}"]
         by_owner, missing = self._owners_needed(still), self.needed(view) - len(self.names(Decision.APPROVE))
         by_approvers = [name for name, codes in self._deciding([Decision.ASK]) if APPROVER_CODES & set(codes)]
         if still is not None:
@@ -285,8 +295,15 @@ class Verdicts:
 
     def replies(self) -> tuple[NodeVerdict, ...]:
         """Return the latest signed reply of each approver who has given one."""
+        asked = self._still.names("approve") if self._still else []
         return tuple(
-            NodeVerdict(name, "", "approve" if yes else "refuse", (), approver=True)
+            NodeVerdict(
+                name,
+                "",
+                "approve" if yes else "refuse",
+                (LAPSED,) if yes and name in asked else (),
+                approver=True,
+            )
             for name, yes in self._votes.replies().items()
         )
 
@@ -347,7 +364,8 @@ class Verdicts:
 
 def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
     """Return who must still act according to stored verdicts, or "" if they do not say."""
-    return "; ".join(dict.fromkeys(text for verdict in verdicts for text in verdict.waits_for))
+    texts = dict.fromkeys(text for verdict in verdicts for text in verdict.waits_for)
+    return "; ".join(sorted(texts, key=is_only_delay))
 
 
 def has_judged(codes: Collection[str]) -> bool:

@@ -9,11 +9,11 @@ from assent._device.approvals import only_match, with_fingerprint
 from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent.node import Node
 from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown
+from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 
-__all__ = ["NodeInbox", "find_at_node", "inbox_at_node"]
+__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,12 @@ class NodeInbox:
 
 def inbox_at_node(node: Node) -> NodeInbox:
     """Return everything that the owner of a running node can answer."""
-    pending, members = [with_fingerprint(matter) for matter in node.pending()], members_if_known(node.datadir)
+    pending = [
+        with_fingerprint(matter)
+        for matter in node.pending()
+        if not (isinstance(matter, RequestShown) and is_blocked(matter.approvals))
+    ]
+    members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
     listed: list[ChangeShown | PayeeProposed] = [*_payees(node), *node.changes()]
@@ -42,6 +47,11 @@ def inbox_at_node(node: Node) -> NodeInbox:
     others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
     changes = [change for change in (members.changes if members else ()) if change.needs_answer]
     return NodeInbox(pending, changes, others, members)
+
+
+def is_blocked(approvals: Approvals | None) -> bool:
+    """Return True if every quorum needs a node that has refused the request."""
+    return bool(approvals and approvals.still and approvals.still.is_blocked)
 
 
 def _payees(node: Node) -> list[PayeeProposed]:

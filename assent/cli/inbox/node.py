@@ -6,7 +6,7 @@ import click
 
 from assent._client.members.news import member_news, members_if_known
 from assent._device.approvals import approve_matter, check_approval
-from assent._device.inbox.at_node import find_at_node, inbox_at_node
+from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
 from assent.cli.entry_rows import payee_text
@@ -89,7 +89,7 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
     if rows := _answer_rows(node, approvals):
         call.output.talk("\n".join(rows))
     check_approval(result)
-    if isinstance(matter, RequestShown):
+    if isinstance(matter, RequestShown) and not is_blocked(approvals):
         by_channel = matter.channel_payment is not None
         call.output.talk(after_approval(matter.wallet, matter.note, by_channel=by_channel))
 
@@ -116,7 +116,9 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         check_refusal(result.about)
     _print_result(call.output, result, approvals, "refused", Level.REFUSAL)
     if isinstance(matter, RequestShown):
-        call.output.talk("\n".join([*_answer_rows(node, approvals), after_rejection(approvals)]))
+        undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
+        outlook = undo if is_blocked(approvals) else after_rejection(approvals)
+        call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))
 
 
 def _acknowledge(call: Call, wallet: WalletProposed, *, is_given: bool) -> bool:

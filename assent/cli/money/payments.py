@@ -11,9 +11,9 @@ from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, 
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import msats
-from assent._client.signing.events import with_codes
+from assent._client.signing.events import awaited_line, is_only_delay, with_codes
 from assent._client.signing.verdict_words import decided, wait_left
-from assent._client.signing.verdicts import NodeVerdict
+from assent._client.signing.verdicts import LAPSED, NodeVerdict
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments
 from assent.cli.client import client_datadir
@@ -126,7 +126,8 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
     )
     waiting = (
-        f"{payment.id[:12]} still needs, by {local_date(payment.deadline_ms)}: {one_line(payment.explanation)}"
+        f"{payment.id[:12]}: "
+        + awaited_line(one_line(payment.explanation), f"still needs, by {local_date(payment.deadline_ms)}")
         for payment in listed
         if payment.status is Status.AWAITING_APPROVAL and payment.explanation
     )
@@ -201,6 +202,8 @@ def _status(payment: PaymentInfo) -> str:
     text = payment.status.replace("_", " ")
     if payment.status is Status.FAILED:
         text += f": {payment.reason}"
+    if payment.status is Status.AWAITING_APPROVAL and is_only_delay(payment.explanation):
+        text = "waiting for a delay"
     refusers = [one_line(said.node) for said in payment.approvals if said.decision == "refuse"]
     if payment.status is Status.AWAITING_APPROVAL and refusers:
         return f"{text} (refused by {', '.join(refusers)})"
@@ -222,6 +225,8 @@ def _attempt(output: Output, attempt: AttemptInfo) -> str:
 def _verdict(verdict: NodeVerdict) -> str:
     if verdict.decision is None:
         return f"has not answered ({one_line(verdict.reach)})"
+    if verdict.approver and LAPSED in verdict.codes:
+        return "the approval no longer counts, and must be given again"
     said = with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
     return f"{said}; {wait}" if (wait := wait_left(verdict.codes)) else said
 

@@ -15,12 +15,12 @@ from typing import Literal
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import conditions_of
-from cluster.protocol.requests.report_codes import NEEDS_OWNER, delay_end_in, people_in, tallies_in
+from cluster.protocol.requests.report_codes import NEEDS_OWNER, delay_end_in, people_in, tallies_in, wait_in
 from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
-from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, awaits_chain
+from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, OWNER_NO, awaits_chain
 from policy.quorum import NO_DEMANDS, Conditions, Seat
 from policy.verdict import Tally
 
@@ -83,7 +83,7 @@ def fewest_acts(
     approvers: Sequence[str],
     off: Collection[str] = (),
 ) -> StillNeeded | None:
-    """Return who must still act on a request, or None if no quorum meets the conditions that the verdicts state.
+    """Return who must still act on a request, or whose refusal blocks it, or None if the verdicts show neither.
 
     `stances` has the verdict of each node that gave one, by name. `approvers` are the people whose last reply is an
     approval, the latest first. `off` names the nodes that are known to be unreachable.
@@ -103,11 +103,32 @@ def fewest_acts(
         if _is_accepted(quorum)
     ]
     if not ways:
-        return None
+        return _blocked(subject, roster, stances, nodes)
     best = min(ways, key=lambda way: way.cost)
     equal = [way for way in ways if way.cost == best.cost and way.people == best.people]
     acts = (*best.people, *_node_acts(equal, [node.name for node in nodes]))
     return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)))
+
+
+def _blocked(
+    subject: Subject, roster: Roster, stances: Mapping[str, Stance], willing: list[_Node]
+) -> StillNeeded | None:
+    """Return the fewest refusing nodes that the others' conditions demand, if only their refusals stop a request."""
+    refusals = {name: stance.codes for name, stance in stances.items() if stance.decision is Decision.REFUSE}
+    refusing = [node for node in _willing(subject, roster, {}, ()) if node.name in refusals]
+    has_ended = not subject.possible_without(frozenset(node.participant for node in refusing))
+    # With `quorum.or_after`, the others may yet sign without a role that they demand now.
+    if has_ended or _is_accepted(willing) or any(wait_in(stance.codes) for stance in stances.values()):
+        return None
+    quorums = filter(_is_accepted, _quorums(subject, [*willing, *refusing]))
+    choices = [{node.name for node in quorum} & refusals.keys() for quorum in quorums]
+    if not (count := min(map(len, choices), default=0)):
+        return None
+    fewest = [choice for choice in choices if len(choice) == count]
+    by_owners = [choice for choice in fewest if all(OWNER_NO in refusals[name] for name in choice)]
+    names = tuple(sorted({name for choice in by_owners or fewest for name in choice}))
+    act = Act("reconsider" if by_owners else "refused", count, names)
+    return StillNeeded((act,), None, sentence(act))
 
 
 def _willing(

@@ -7,7 +7,9 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-__all__ = ["Act", "StillNeeded", "sentence"]
+__all__ = ["NO_QUORUM", "Act", "StillNeeded", "sentence"]
+
+NO_QUORUM = "no quorum can sign without"
 
 
 class Act(Struct, frozen=True, omit_defaults=True):
@@ -15,9 +17,10 @@ class Act(Struct, frozen=True, omit_defaults=True):
 
     People `approve`. Of a node, the `owner` approves, or it must `connect` or `answer`; it is `unknown` if it does not
     say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
+    If every quorum needs a node that has refused, its owner must `reconsider`, or its policy has `refused`.
     """
 
-    kind: Literal["approve", "owner", "connect", "answer", "unknown"]
+    kind: Literal["approve", "owner", "connect", "answer", "unknown", "reconsider", "refused"]
     count: int
     names: tuple[str, ...]
     role: str = ""
@@ -31,6 +34,11 @@ class StillNeeded(Struct, frozen=True):
     acts: tuple[Act, ...]
     delay_ends_ms: int | None
     text: str
+
+    @property
+    def is_blocked(self) -> bool:
+        """True if every quorum needs a node that has refused, so that nobody else's approval helps."""
+        return bool(self.names("reconsider", "refused"))
 
     def names(self, *kinds: str) -> list[str]:
         """Return who is named in the acts of these kinds, each once."""
@@ -53,6 +61,11 @@ def _with_approval(act: Act, person: str) -> Act:
 def sentence(act: Act) -> str:
     """Describe an act, as in "1 of 2 treasurers; ben or cara must approve"."""
     who = _choice(act.count, act.names)
+    if act.kind == "reconsider":
+        refused = f"{NO_QUORUM} {who}, whose owner{'s' * (len(act.names) > 1)} refused"
+        return f"{refused}; they can approve after all, or the requester can withdraw the payment"
+    if act.kind == "refused":
+        return f"{NO_QUORUM} {who}, which refused; the requester can withdraw the payment"
     if act.kind == "owner":
         return f"the owner{'s' * (act.count > 1)} of {who} must approve"
     if act.kind == "unknown":

@@ -1,5 +1,6 @@
 // Names the stage of a payment, from a signing request, from the first device's payment, or from a history entry.
 // Each stage has the texts stage.NAME.short, .title and .lead.
+import { isBlocked } from "./still.mjs";
 
 // "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
 const TONES = {
@@ -62,6 +63,8 @@ export function stageOfRequest(request, isAsked = false) {
   if (state === "final") return "signed";
   if (state === "booked") return "ln-approved";
   if (request.payment_progress) return `ln-${request.payment_progress}`;
+  // It stays open, since the owner who refused can approve after all.
+  if (isBlocked(approvals) && state !== "may-be-signed") return isRefusedHere(request) ? "blocked" : "waiting";
   if (approvals?.can_be_signed === false && state !== "may-be-signed") return "blocked";
   if (isRefusedHere(request) && request.expires_at_ms > Date.now() && ["open", "refused"].includes(state)) {
     return isRefusedByOwner(request) ? "refused-here" : "rules-refuse";

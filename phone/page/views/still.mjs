@@ -7,6 +7,9 @@ const KINDS = ["approve", "owner", "connect", "answer"];
 // Return `still`, unless it is absent or a device does not say what it waits for.
 export const stillOf = (answers) => (answers?.still?.acts.every((act) => KINDS.includes(act.kind)) ? answers.still : undefined);
 
+// Every quorum needs a device that has refused, so nobody else's approval helps.
+export const isBlocked = (answers) => Boolean(answers?.still?.acts.some((act) => ["reconsider", "refused"].includes(act.kind)));
+
 export const peopleActs = (still) => still.acts.filter((act) => act.kind === "approve");
 export const deviceActs = (still) => still.acts.filter((act) => act.kind !== "approve");
 
@@ -34,6 +37,7 @@ export const toldBy = (payment) => (payment?.status === "awaiting_approval" && p
 
 // All that must still happen, the people first. Without `still` or the first device's sentence, return undefined.
 export function stillLines(answers) {
+  if (isBlocked(answers)) return [withoutCommands(answers.still.text)];
   const still = stillOf(answers);
   if (!still) return answers?.told ? [answers.told] : undefined;
   const lines = [...peopleLines(still), ...deviceLines(still)];
@@ -42,6 +46,7 @@ export function stillLines(answers) {
 
 // Carrying a request to an air-gapped signer is of no use while only people are missing.
 export function needsDevices(answers) {
+  if (isBlocked(answers)) return false;
   const still = stillOf(answers);
   return !still || deviceActs(still).length > 0 || peopleActs(still).length === 0;
 }

@@ -97,7 +97,7 @@ def test_each_command_puts_the_name_below_its_address(home, capsys, command):
     if command != "refuse":
         assert "status: waiting for approval" in shown and "  expires: 20" in shown
         assert "still needed: the owner of node0 or node2 must approve" in shown
-        assert "`assent payments` show on client" in shown and number not in shown
+        assert f"`assent payments {request[:16]}` show on client" in shown and number not in shown
 
 
 def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
@@ -229,3 +229,25 @@ def test_the_number_may_be_typed_as_a_phone_shows_it(home, capsys, space):
     number = request_number(bytes.fromhex(request))
     typed = f"{number[:3]}{space}{number[3:]}"
     assert f"approved {request}" in at_node(home, capsys, "approve", request, "--number", typed, *PASS)
+
+
+def test_a_request_that_was_sent_again_to_last_longer_is_listed_and_found_once(home, capsys):
+    psbt, _ = two_payees(home.wallet, 255)
+    views = []
+    for note, days in (("rent", 1), ("rent", 7)):
+        views.append(home.world.request(home.wallet, psbt, note, life_ms=days * 86_400_000))
+        home.world.run(ms=2_000)
+    txid, longer = views[1].subject.spend.txid_hex, views[1].subject.request_id.hex()
+    inbox = at_node(home, capsys, "pending", "--json")
+    assert [one["id"] for one in (*inbox["pending"], *inbox["others"]) if one["txid"] == txid] == [longer]
+    assert at_node(home, capsys, "refuse", txid, "--json")["id"] == longer
+
+
+def test_an_owner_is_not_asked_while_a_needed_node_refuses(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    home = Home.make(tmp_path, POLICY.replace("then:", "quorum: {nodes: 3}, then:"))
+    ask(home, yes=False)
+    shown = at_node(home, capsys, "pending")
+    assert "nothing waits for you" in shown and "\n  no quorum can sign without node1," in shown
+    request, _ = ask(home)
+    assert f"to take it back, run `assent approve {request[:16]}`" in at_node(home, capsys, "refuse", request)

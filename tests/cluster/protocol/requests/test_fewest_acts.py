@@ -116,6 +116,13 @@ def test_a_role_that_the_verdicts_demand_is_named_although_enough_nodes_approve(
     assert at_client(world, view).text == "the owner of node2 must approve"
 
 
+def test_an_owner_is_not_told_to_approve_what_the_needed_nodes_policy_refuses():
+    demands = APPROVES + "    quorum: {roles: [role2]}\n"
+    world = mixed(demands, demands, APPROVES + "deny: [{name: all, when: {pays_any: anyone}}]\n")
+    text = at_client(world, requested(world)).text
+    assert text == "no quorum can sign without node2, which refused; the requester can withdraw the payment"
+
+
 def test_an_approval_that_has_lapsed_is_asked_for_again():
     world = mixed(TWO, TWO, TWO)
     view = requested(world)
