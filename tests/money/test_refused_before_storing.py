@@ -93,6 +93,20 @@ def test_no_row_is_blamed_for_a_rule_on_the_hours(under):
     assert not pocket.payments()
 
 
+def test_a_listed_payees_row_is_refused_for_its_amount_and_two_strangers_are_both_named(under):
+    tiers = "".join(
+        f"  - {{name: t{n}, when: {{pays_only: [{address(n)}, own], sent_up_to: 50_000sat}}, then: approve}}\n"
+        for n in (1, 9)
+    )
+    pocket = under(re.sub(r"(?m)^tiers:\n( .*\n)*", "tiers:\n" + tiers, POLICY))
+    write_bills(60_000)
+    text = pocket("pay", "--batch", "bills.csv", *FEE, fails=4)["error"]["text"]
+    assert "the amount is more" in text and "policy allow" not in text
+    write_bills(9_000, 9_000, 9_000)
+    text = pocket("pay", "--batch", "bills.csv", *FEE, fails=4)["error"]["text"]
+    assert sorted(re.findall(r"line (\d)", text)) == ["3", "4"]
+
+
 def test_of_two_rows_to_one_address_the_forbidden_one_is_named_before_an_intent_is_signed(under):
     pocket = under(CAPPED.replace("max_share: unlimited", "max_share: 10%") + "intents: {from: [client]}\n")
     Path("bills.csv").write_text(f"address,amount\n{ACME},9000sat\n{ACME},60000sat\n")
