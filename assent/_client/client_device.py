@@ -11,7 +11,14 @@ from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.protocol.roster.roster import ClientEntry, Roster
 
-__all__ = ["client_device", "first_client", "reject_node", "reject_viewer", "roster_of_node"]
+__all__ = [
+    "client_device",
+    "first_client",
+    "no_service_text",
+    "reject_node",
+    "reject_viewer",
+    "roster_of_node",
+]
 
 _UNNAMED = "the device that has the wallet's client"
 
@@ -67,6 +74,17 @@ def first_client(roster: Roster) -> ClientEntry | None:
     # Pairing names a client and a coordinator after the node whose device they share.
     host = roster.coordinators[0].name.removesuffix("-coordinator")
     return next((client for client in roster.clients if client.name == f"{host}-client"), None)
+
+
+def no_service_text(roster: Roster, otherwise: str) -> str:
+    """Say why a coordinator reaches no wallet service. Return `otherwise` if a first device hosts both."""
+    if first_client(roster) is not None:
+        return otherwise
+    clients = " or ".join(client.name for client in roster.clients) or _UNNAMED
+    return (
+        "this device can ask only a wallet service on the coordinator's device, and none runs there; "
+        f"read the balance, history and payments on {clients}"
+    )
 
 
 def roster_of_node(datadir: DataDir) -> Roster:

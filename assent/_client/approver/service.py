@@ -6,6 +6,7 @@ import os
 from contextlib import suppress
 
 from assent._client.approver.approver import LOOK_S
+from assent._client.client_device import first_client, no_service_text
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.views import info_of
 from cluster.admin.facts import called
@@ -59,6 +60,9 @@ def read_payments(
 def _call(connection: PersonConnection, wallet_id: bytes, wish: Wish) -> Result:
     person = connection.person
     connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
+    text = "the wallet service does not answer; " + (
+        "ask the first device's owner to start it" if first_client(person.roster) else "try again later"
+    )
     if person.relays:
         signed = connection.signed_for_service(PhoneRequest(wallet_id, os.urandom(16), wish))
         call, step = person.call_service(signed, now(), os.urandom(32))
@@ -67,7 +71,6 @@ def _call(connection: PersonConnection, wallet_id: bytes, wish: Wish) -> Result:
         for reply in call.replies.values():
             with suppress(PeerError):
                 return open_result(reply.answer, call.request, person.roster)[1]
-    raise PeerError(
-        "the wallet service does not answer; ask the first device's owner to start it",
-        code="service-not-running",
-    )
+        if {reply.state for reply in call.replies.values()} == {"no-service"}:
+            text = no_service_text(person.roster, text)
+    raise PeerError(text, code="service-not-running")

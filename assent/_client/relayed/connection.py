@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Self
 
-from assent._client.client_device import client_device, first_client, roster_of_node
+from assent._client.client_device import client_device, first_client, no_service_text, roster_of_node
 from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
 from cluster.admin.replies import WalletCall
@@ -133,10 +133,8 @@ class ServiceConnection:
                     code="upgrade-needed",
                 )
             case "no-service":
-                return RelayError(
-                    f"the wallet service on {host} is not running; run `assent run` there",
-                    code="service-not-running",
-                )
+                stopped = f"the wallet service on {host} is not running; run `assent run` there"
+                return RelayError(no_service_text(self.roster, stopped), code="service-not-running")
             case _:
                 return RelayError(
                     f"the wallet service on {host} is busy or syncing; try again", code="service-busy"

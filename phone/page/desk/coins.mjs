@@ -41,7 +41,7 @@ export function coins(app, { skip = 0 }) {
     body: [
       found && fault && notice("warn", t("desk.coins.old"), " ", fault),
       card(found ? listing(app, found, skip) : el("p", { class: "empty" }, fault || t("desk.coins.loading"))),
-      isHere ? [el("small", {}, t("desk.coins.how")), command(t("desk.coins.how.command"))] : el("small", {}, t("desk.coins.elsewhere", { first: firstDevice() })),
+      isHere ? [el("small", {}, t("desk.coins.how")), command(t("desk.coins.how.command"))] : el("small", {}, t("desk.coins.elsewhere", { first: app.state.first_device ? firstDevice() : t("desk.coins.client") })),
     ],
   };
 }

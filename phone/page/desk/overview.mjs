@@ -46,7 +46,7 @@ function faults(app, held) {
   const codes = app.condition.faults, stopped = codes.find((code) => code.endsWith("-stopped")); // it explains the other faults
   const shown = (stopped ? [stopped] : codes).map(faultNotice).filter(Boolean);
   const old = held?.fault || (held?.trouble && t("error.backend-unreachable", { first: firstDevice() }));
-  return shown.length ? shown : old && notice("warn", t("history.old"), " ", old);
+  return shown.length ? shown : old && notice("warn", isKnown(held) && [t("history.old"), " "], old);
 }
 
 // A treasurer's wallets show only its own freeze. Of another's it hears from the devices, which name no wallet.

@@ -13,7 +13,8 @@ export const fetchNames = (app, everyMs) =>
   app.chores.every(everyMs, `payees ${app.wallet}`, () => app.phone.act("payee-list", { wallet: app.wallet, fresh: true }));
 
 // Where payments are started, for a device that starts none.
-export const whoSends = (app) => !app.state.may.send && el("small", {}, t(`desk.sends-elsewhere.${app.state.role}`, { first: firstDevice() }));
+export const whoSends = (app) => !app.state.may.send &&
+  el("small", {}, t(`desk.sends-elsewhere.${app.state.first_device ? app.state.role : "manual"}`, { first: firstDevice() }));
 
 function origin(app, one) {
   const namer = one.named_by === "first-device" && !app.state.has_client && t("desk.payees.named-on", { first: firstDevice() });
@@ -69,13 +70,13 @@ const matches = (one) => query.toLowerCase().split(/\s+/).every((word) => `${one
 export async function payees(app) {
   const fault = fetchNames(app, 15_000), found = await app.phone.act("payee-list", { wallet: app.wallet });
   const shown = found.payees.filter(matches).sort((one, other) => !one.name - !other.name || one.name.localeCompare(other.name));
-  const empty = found.payees.length ? "desk.payees.no-match" : found.is_known || fault ? "desk.payees.none" : "desk.payees.loading";
+  const empty = found.payees.length ? "desk.payees.no-match" : found.is_known ? "desk.payees.none" : fault ? "desk.payees.unknown" : "desk.payees.loading";
   const open = proposals(app);
   const search = ({ target }) => { query = target.value.trim(); app.refresh(); };
   return {
     title: t("desk.nav.payees"),
     body: [
-      fault && notice("warn", t("desk.payees.old", { first: firstDevice() }), " ", fault),
+      fault && notice("warn", found.is_known && [t("desk.payees.old", { first: firstDevice() }), " "], fault),
       proposalsCard(app, open.proposals),
       (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),

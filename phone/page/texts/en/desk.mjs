@@ -98,11 +98,13 @@ export default {
   "desk.request.show": "Show",
 
   "desk.sends-elsewhere.person": "Treasurers approve payments, and start none. Payments and batches are started on {first}, or on another device that holds a key share.",
+  "desk.sends-elsewhere.manual": "This device starts no payments. Payments and batches are started on one of the wallet’s clients.",
   "desk.sends-elsewhere.viewer": "This device only looks and receives. Payments and batches are started on {first}, or on another device that holds a key share.",
   "desk.send.to.hint": "Payee's name, address or Lightning invoice",
   "desk.payee-count": { one: "{number} payee", other: "{number} payees" },
 
   "desk.payees.loading": "Reading the payees…",
+  "desk.payees.unknown": "The payees are not known on this device.",
   "desk.payees.none": "No payee is known yet.",
   "desk.payees.no-match": "No payee matches.",
   "desk.payees.old": "The names that {first} knows may be missing or out of date.",
@@ -155,6 +157,7 @@ export default {
   "desk.coins.smaller": "Smaller",
   "desk.coins.how": "A payment picks its coins itself. To label or freeze a coin, or to pay from chosen coins, use a terminal on this computer.",
   "desk.coins.how.command": "assent label TRANSACTION:OUTPUT --freeze",
+  "desk.coins.client": "the wallet’s client",
   "desk.coins.elsewhere": "A payment picks its coins itself. Coins are frozen, and chosen for a payment, in a terminal on {first}.",
 
   "desk.batch.title": "Pay a batch from “{wallet}”",
