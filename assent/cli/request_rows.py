@@ -69,8 +69,8 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
         rows += approval_rows(request.approvals, people)
     if request.number and request.state == "open":
         rows.append(
-            f"  number: approving takes the six digits that `assent pay` and `assent payments` show on "
-            f"{request.client}, or on the device that started the payment"
+            f"  number: approving takes the six digits that `assent pay` and `assent payments {request.id[:16]}` "
+            f"show on {request.client}, or on the device that started the payment"
         )
     return rows
 
@@ -90,6 +90,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
     nodes = [name for name in approvals.approved if name not in people]
     groups = {
         "people who approved": [name for name in approvals.approved if name in people],
+        "approvals that no longer count, and must be given again": approvals.lapsed,
         "refused by": approvals.refused,
     }
     if (still := approvals.still) is not None and not still.names("unknown"):

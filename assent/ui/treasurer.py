@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from assent._calls import UnlockedKeys
 from assent._client.approver import approver
+from assent._client.client_device import no_service_text
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
 from assent._device.members.voters import ApproverVoter
@@ -221,8 +222,9 @@ class _Link:
             case "freeze":
                 return self._freeze(requests.FreezeWallet.from_json(request))
             case "pending":  # a receipt shows an answer from the terminal, or from before a restart
-                asked = (view for view in self._views.unanswered() if not view.receipts)
-                return {"pending": [*map(self._views.describe, asked), *self._views.proposals.asked()]}
+                views = self._views
+                asked = (view for view in views.unanswered() if not view.receipts or views.has_lapsed(view))
+                return {"pending": [*map(views.describe, asked), *views.proposals.asked()]}
             case verb if verb in VERBS:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":
@@ -264,7 +266,10 @@ class _Link:
         if not call.is_over:
             return None
         state = next(iter(call.replies.values())).state
-        raise PeerError("the wallet service does not answer", code=_RELAY_ERRORS.get(state, "service-busy"))
+        text = "the wallet service does not answer"
+        if state == "no-service":
+            text = no_service_text(self.person.roster, text)
+        raise PeerError(text, code=_RELAY_ERRORS.get(state, "service-busy"))
 
     def _look(self) -> None:
         """Fetch the open requests and proposals from each coordinator, unless that was just done."""

@@ -62,7 +62,7 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
 
     `delayed` nodes wait for a policy's delay. The answers of those in `unknown` do not reach this device.
     `can_be_signed` is False if the nodes known to refuse leave no quorum. `still` says who must still act on an
-    open request, if this device has seen the verdicts.
+    open request, if this device has seen the verdicts. The people in `lapsed` approved, but must do so again.
     """
 
     approved: list[str]
@@ -73,6 +73,7 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     nodes_needed: int
     can_be_signed: bool
     still: StillNeeded | None = None
+    lapsed: list[str] = []
 
 
 class BalanceUsed(Struct, frozen=True):

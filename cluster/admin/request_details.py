@@ -17,7 +17,7 @@ from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.notes import read_note
-from cluster.protocol.requests.report_codes import delay_end_in
+from cluster.protocol.requests.report_codes import delay_end_in, tallies_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
@@ -128,7 +128,10 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     stances[roster.name_of(node.me)] = Stance(own.decision, codes, own.conditions, own.policy_digest)
     latest_first = sorted(counted, key=lambda reply: -reply.at_ms)
     approvers = [roster.name_of(reply.identity) for reply in latest_first if reply.yes]
-    return replace(approvals, still=fewest_acts(ticket.subject, roster, stances, approvers))
+    approvals = replace(approvals, still=fewest_acts(ticket.subject, roster, stances, approvers))
+    # The others' verdicts arrive later than a reply, so only this node's own count shows that one has lapsed.
+    is_short = any(tally.have < min(tally.need, len(approvers)) for tally in tallies_in(codes))
+    return _with_lapsed(approvals) if is_short else approvals
 
 
 def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
@@ -152,10 +155,18 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
     off = [roster.name_of(key) for key, seen in view.nodes.items() if seen.reach == "unreachable"]
     still = fewest_acts(view.subject, roster, stances, view.votes.approvers(), off)
-    is_on_its_way = len(view.acknowledged_nodes()) < len(view.nodes) - len(off)
+    judging = {key for key, seen in view.nodes.items() if seen.verdict and seen.reach == "online"}
+    is_on_its_way = not view.is_delivered or not judging.issubset(view.acknowledged_nodes())
     if still is not None and view.body is not None and view.body.yes and is_on_its_way:
-        still = still.after_approval_by(person.name)
-    return replace(approvals, still=still)
+        return replace(approvals, still=still.after_approval_by(person.name))
+    return _with_lapsed(replace(approvals, still=still))
+
+
+def _with_lapsed(approvals: Approvals) -> Approvals:
+    """Move the people who have approved, and whom the verdicts ask all the same, to `lapsed`."""
+    asked = approvals.still.names("approve") if approvals.still else []
+    lapsed = [name for name in approvals.approved if name in asked]
+    return replace(approvals, approved=[n for n in approvals.approved if n not in lapsed], lapsed=lapsed)
 
 
 def _approvals(

@@ -86,7 +86,7 @@ def test_all_that_decides_an_approval_fits_the_smallest_screen(handler, looked):
         "MMM",
         "WWW",
         "notverified",
-        "Firstpaymenttothisaddress",
+        "Addressnewtothisdevice",
         output.address,
         "9000sat",
     ):
@@ -246,7 +246,7 @@ def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -
         )
         view = at.asks("<img src=x> \u202e", psbt=psbt)
         at.phone.unfold()
-        shown = "".join(at.phone.text.split()).replace("Firstpaymenttothisaddress", "")
+        shown = "".join(at.phone.text.split()).replace("Addressnewtothisdevice", "")
         at.phone.press("Approve")
         at.phone.sees("You approved it")
         at.send("home", view)

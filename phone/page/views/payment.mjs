@@ -59,6 +59,13 @@ function wantsIntent({ stage, payment, isByChannel }) {
   return refusals.length > 0 && refusals.every((said) => lacksIntent(said.codes));
 }
 
+// Promise that further approvals send it only if some are missing, and no delay runs.
+function stageLead({ stage, answers }) {
+  const still = stage === "approved" && stillOf(answers);
+  if (!still || (!still.delay_ends_ms && still.acts.some((act) => ["approve", "owner"].includes(act.kind)))) return `stage.${stage}.lead`;
+  return still.acts.length === 0 && still.delay_ends_ms ? "payment.only-delay" : "stage.waiting.lead";
+}
+
 function nextStep(app, one) {
   const { request } = one;
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
@@ -159,7 +166,7 @@ export async function payment(app, args) {
   if (!stage) return unknown(app, one);
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);
-  const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : `stage.${stage}.lead`;
+  const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : stageLead(one);
   const lead = [t(leadKey, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
   const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
   const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);

@@ -7,7 +7,7 @@ import { deviceLines, peopleActs, peopleLines, stillOf, toldBy } from "./still.m
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
 
-export const NO_ANSWERS = { approved: [], refused: [], delayed: [], missing: [], unknown: [] };
+export const NO_ANSWERS = { approved: [], lapsed: [], refused: [], delayed: [], missing: [], unknown: [] };
 
 // Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
 export async function answersTo(app, { id, approvals }) {
@@ -22,14 +22,14 @@ export async function answersTo(app, { id, approvals }) {
 // The same from the first device's report.
 export function answersIn(payment) {
   const { approvals, nodes_needed: needed } = payment, all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed, told: toldBy(payment) };
-  for (const { node, decision, codes } of approvals) all[awaitsChain(codes) ? "missing" : GROUPS[decision ?? "ask"]].push(node);
+  for (const { node, decision, codes } of approvals) all[codes?.includes("approval-lapsed") ? "lapsed" : awaitsChain(codes) ? "missing" : GROUPS[decision ?? "ask"]].push(node);
   return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
 }
 
 // One line for each kind of answer among the names that `counts`.
 export function answerLines(answers, counts = () => true, isOpen = true) {
-  const groups = isOpen ? ["approved", "refused", "delayed", "missing", "unknown"] : ["approved", "refused"];
-  return groups.map((group) => [group, answers[group].filter(counts)])
+  const groups = isOpen ? ["approved", "lapsed", "refused", "delayed", "missing", "unknown"] : ["approved", "lapsed", "refused"];
+  return groups.map((group) => [group, (answers[group] ?? []).filter(counts)])
     .filter(([, all]) => all.length)
     .map(([group, all]) => t(`answers.${group}`, { names: names(all), count: all.length }));
 }

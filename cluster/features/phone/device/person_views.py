@@ -85,8 +85,12 @@ class ApproverViews:
         return self.freezes.facts(self.person, wallet.wallet_id, self.now_ms)
 
     def unanswered(self) -> list[RequestView]:
-        """Return the open requests that this approver has not answered."""
-        return [view for view in self._open() if view.said is None]
+        """Return the open requests that this approver has not answered, or must approve again."""
+        return [view for view in self._open() if view.said is None or self.has_lapsed(view)]
+
+    def has_lapsed(self, view: RequestView) -> bool:
+        """Return True if the nodes no longer count this approver's approval, and still need one."""
+        return self.person.name in approvals_at_approver(self.person, view).lapsed
 
     def _open(self) -> list[RequestView]:
         return without_renewed(view for view in self.person.views.values() if view.state not in _ENDED)
@@ -112,6 +116,8 @@ class ApproverViews:
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(spend, approved_before(self.records, self.person.wallets, spend))
         earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
+        approvals = approvals_at_approver(self.person, view)
+        has_lapsed = self.person.name in approvals.lapsed
         return {
             "kind": "request",
             "id": subject.request_id.hex(),
@@ -129,13 +135,14 @@ class ApproverViews:
             "client": self.person.roster.name_of(subject.client),
             "note": subject.note,
             "requester_says": to_builtins(requester_says(subject)),
-            "approvals": to_builtins(approvals_at_approver(self.person, view)),
+            "approvals": to_builtins(approvals),
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,
             "payments": to_builtins(
                 named_payments(
-                    subject, lambda payee: self.answered.has_paid(subject, payee, self.person.wallets)
+                    subject,
+                    lambda payee: has_lapsed or self.answered.has_paid(subject, payee, self.person.wallets),
                 )
             ),
             "txid": spend.txid_hex or None,
@@ -143,9 +150,9 @@ class ApproverViews:
             "payment_progress": payment_progress(
                 view.codes, is_sending=subject.is_channel_payment and view.state == "signing"
             ),
-            "asked_because": [{"why": "people"}],
+            "asked_because": [{"why": "lapsed" if has_lapsed else "people"}],
             "invoices": to_builtins(invoices_of(spend)),
-            "said": None if view.body is None else view.body.yes,
+            "said": None if view.body is None or has_lapsed else view.body.yes,
             "kept_by": sorted(self.person.roster.name_of(node) for node in view.acknowledged_nodes()),
             **unusual.facts(),
         }

@@ -19,7 +19,7 @@ export default {
   "lightning.way": "Paid through",
   "lightning.way.channels": "Lightning channels",
   "lightning.hash": "Payment hash",
-  "lightning.first": "First payment to this Lightning node",
+  "lightning.first": "Lightning node new to this device",
 
   "pay-invoice.title": "Pay this invoice?",
   "pay-invoice.lead": "It is paid through your Lightning channels, usually within seconds, and cannot be taken back.",

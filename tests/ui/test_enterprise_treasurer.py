@@ -1,0 +1,87 @@
+"""Treasurers under `configs/enterprise`, set up as its page says, in Chromium and in the terminal."""
+
+from contextlib import closing
+
+import pytest
+from e2e.page_devices import PageDevices, commands_under
+from e2e.test_company_page import (
+    HOUR_S,
+    PAGE,
+    WAITS,
+    creates_the_enterprise,
+    finds_what_waits,
+    next_working_day,
+    stack,  # noqa: F401
+    starts_the_chain,
+)
+from handset.browser import Browser, missing
+from ui.test_bookkeeping import confirms, look
+from worlds.desks import Desk
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.patient,
+    pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
+]
+
+ON_DESK = "read the balance, history and payments on desk"
+
+
+def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path, stack):  # noqa: F811
+    devices = PageDevices(tmp_path, commands_under(PAGE, "The enterprise policies"), stack)
+    creates_the_enterprise(devices)
+    devices.types("stop")
+    chain = starts_the_chain(devices)
+    devices.types("run")
+    devices.let_pass(next_working_day(devices.now_s))
+    browser = stack.enter_context(closing(Browser(is_light=True)))
+
+    def dashboard(name):
+        desk = Desk(devices.owner(name))
+        stack.callback(desk.terminal.kill)
+        page = stack.enter_context(closing(browser.phone(desk.link(), width=1440, height=900)))
+        page.at("locked")
+        confirms(page, name)
+        page.at("home")
+        return desk, page
+
+    devices.take("pay")
+    paying = devices.begins("pay")
+    devices.called["NUMBER"] = paying.see(r"number:? (\d{6})")[1]
+    paying.kill()
+    finds_what_waits(devices, "0 of 2 treasurers")
+    advised = devices.until("pending", "security", r"number: .*`assent (payments.*?)`")[1]
+    assert devices.called["NUMBER"] in devices.run(advised, "desk")
+    assert ON_DESK in devices.run("payments", "ann", 7)
+    devices.run("approve ID", "ann")
+    devices.run("approve ID", "operations", WAITS)
+    devices.run("approve ID --number NUMBER", "security", WAITS)
+
+    _, ben = dashboard("ben")
+    for place, view in (("Coins", "coins"), ("Payees", "payees"), ("Overview", "home")):
+        ben.press(place)
+        ben.at(view)
+        ben.reads(ON_DESK)
+        assert "first device" not in ben.text and "out of date" not in ben.text
+    ben.press("Review")
+    ben.reads("Address new to this device")
+    confirms(ben, "ben")
+    ben.reads("It now waits only for a delay")
+    look(ben, "only-a-delay")
+
+    devices.let_pass(25 * HOUR_S)
+    devices.until("explain ID", "desk", "ann: the approval no longer counts")
+    desk, ann = dashboard("ann")
+    ann.reads("The approvals of ann and ben no longer count")
+    assert "Approved by" not in ann.text and desk("condition")["waiting"] == 1
+    ann.reads(ON_DESK)
+    look(ann, "lapsed")
+    ann.press("Review")
+    ann.reads("Your earlier approval no longer counts")
+    assert "new to this device" not in ann.text
+    look(ann, "lapsed-review")
+    confirms(ann, "ann")
+    ann.reads("The approval of ben no longer counts")
+    look(ann, "renewed")
+    devices.run("approve ID", "ben")
+    chain.see(r"block \d+: ")
