@@ -92,7 +92,9 @@ def test_all_that_decides_an_approval_fits_the_smallest_screen(handler, looked):
     ):
         assert part in "".join(at.phone.text.split())
     assert request_words(view.subject.request_id) in at.phone.text and "You also confirm" in at.phone.text
-    assert at.phone.run("document.documentElement.scrollHeight") == 640
+    # The words are random, and long ones take a second line.
+    longest = "document.querySelector('.match b').textContent = 'mushroom '.repeat(4)"
+    assert at.phone.run(f"({longest}, document.documentElement.scrollHeight)") == 640
     looked(at.phone, "approval-longest")
 
 
