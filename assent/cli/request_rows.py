@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from assent._client.signing.events import lacking_view, still_text
+from assent._client.signing.events import awaited_line, lacking_view, still_text
 from assent.cli.output import foreign
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
@@ -99,7 +99,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
             for title, names in {"approved by": nodes, **groups}.items()
             if names
         ]
-        return [*rows, f"  still needed: {still_text(still) or 'nothing; the nodes are signing'}"]
+        return [*rows, f"  {awaited_line(still_text(still) or 'nothing; the nodes are signing')}"]
     groups |= {
         "waiting for a delay": approvals.delayed,
         "no approval yet from": approvals.missing,

@@ -18,6 +18,7 @@ from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.notes import read_note
 from cluster.protocol.requests.report_codes import delay_end_in, tallies_in
+from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
@@ -128,7 +129,7 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     stances[roster.name_of(node.me)] = Stance(own.decision, codes, own.conditions, own.policy_digest)
     latest_first = sorted(counted, key=lambda reply: -reply.at_ms)
     approvers = [roster.name_of(reply.identity) for reply in latest_first if reply.yes]
-    approvals = replace(approvals, still=fewest_acts(ticket.subject, roster, stances, approvers))
+    approvals = _with_still(approvals, fewest_acts(ticket.subject, roster, stances, approvers))
     # The others' verdicts arrive later than a reply, so only this node's own count shows that one has lapsed.
     is_short = any(tally.have < min(tally.need, len(approvers)) for tally in tallies_in(codes))
     return _with_lapsed(approvals) if is_short else approvals
@@ -158,8 +159,8 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     judging = {key for key, seen in view.nodes.items() if seen.verdict and seen.reach == "online"}
     is_on_its_way = not view.is_delivered or not judging.issubset(view.acknowledged_nodes())
     if still is not None and view.body is not None and view.body.yes and is_on_its_way:
-        return replace(approvals, still=still.after_approval_by(person.name))
-    return _with_lapsed(replace(approvals, still=still))
+        return _with_still(approvals, still.after_approval_by(person.name))
+    return _with_lapsed(_with_still(approvals, still))
 
 
 def _with_lapsed(approvals: Approvals) -> Approvals:
@@ -167,6 +168,11 @@ def _with_lapsed(approvals: Approvals) -> Approvals:
     asked = approvals.still.names("approve") if approvals.still else []
     lapsed = [name for name in approvals.approved if name in asked]
     return replace(approvals, approved=[n for n in approvals.approved if n not in lapsed], lapsed=lapsed)
+
+
+def _with_still(approvals: Approvals, still: StillNeeded | None) -> Approvals:
+    is_blocked = still is not None and still.is_blocked
+    return replace(approvals, still=still, can_be_signed=approvals.can_be_signed and not is_blocked)
 
 
 def _approvals(

@@ -57,7 +57,8 @@ def test_every_screen_names_the_refusal_that_leaves_no_quorum(refusing, needed):
         assert f"no quorum can sign without {needed}," in text
         assert "approve after all" in text and "withdraw" in text
         assert "to connect" not in text and "reach cold" not in text
-    assert "still needed" not in at_desk(office)[0]
+        assert "still needed" not in text
+    assert not any("can still sign" in after_rejection(approvals) for approvals in seen)
     assert not _waits_for(SimpleNamespace(approvals=seen[2]), "ann")
 
 
@@ -92,5 +93,5 @@ def test_nobody_is_sent_to_the_cold_node_while_the_refusals_arrive(arrived):
 def test_a_delay_alone_is_not_shown_as_an_act_with_a_deadline():
     office = without_cold()
     office.reply("ann", "ben")
-    for text in at_desk(office)[:2]:
+    for text in (*at_desk(office)[:2], approval_rows(at_ann(office), office.people)[-1]):
         assert "only time is still needed: the policy's delay ends at" in text
