@@ -34,8 +34,10 @@ def is_often_brief(alarm: Alarm) -> bool:
 
 def alarm_text(alarm: Alarm) -> str:
     """Return a sentence about an alarm, which has no amount and no address."""
+    # Only a peer can be a phone. The other alarms are about the node beside this service.
+    in_app = " (on a phone, open the app)" if alarm.code.startswith("peer-") else ""
     if alarm.code.startswith("policy-chain-"):
         what = f"has no fresh view of the chain ({alarm.code}), so rules that need the chain wait"
     elif (what := _HAPPENED.get(alarm.code, "")) == "":
-        return f"There is an alarm about {alarm.about} ({alarm.code}). For details, run there: assent doctor"
-    return f"Node {alarm.about} {what}. For details, run there: assent doctor"
+        return f"There is an alarm about {alarm.about} ({alarm.code}). For details, run there: assent doctor{in_app}"
+    return f"Node {alarm.about} {what}. For details, run there: assent doctor{in_app}"

@@ -291,8 +291,8 @@ def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
 
 def _check_rescue(node: Node, view: losses.WalletView) -> Iterator[Problem]:
     fix = (
-        "run `assent policy upgrade --rescue-to ADDRESS` on each device, with an address of another wallet; for "
-        "a policy of your own, see `assent pages rescue-everything`"
+        "run `assent policy upgrade --rescue-to ADDRESS` on each device (on a phone, use Limits), with an "
+        "address of another wallet; for a policy of your own, see `assent pages rescue-everything`"
     )
     rescue = abilities(view.membership, now_ms=wall_ms()).rescue
     if not view.profile.rescue_scripts and not view.profile.receive_only.value:

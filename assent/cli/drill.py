@@ -19,13 +19,14 @@ __all__ = ["drill"]
 
 _OUTCOMES = {
     "signs": "signs, and its copy of the wallet matches",
-    "silent": "NO ANSWER; its owner must start it with `assent run` (if air-gapped: `assent offline export --drill`), "
-    "or upgrade it if `assent status` says so",
-    "drill-failed": "DID NOT SIGN; its owner must check its log",
+    "silent": "NO ANSWER; its owner must start it with `assent run` (on a phone: open the app; if air-gapped: "
+    "`assent offline export --drill` here), or upgrade it if `assent status` says so",
+    "drill-failed": "DID NOT SIGN; its owner must check its log (on a phone: open the app)",
     "drill-copy": "HAS A DIFFERENT COPY of this wallet than this client; its owner must investigate now",
     "drill-locked": "is a phone whose key share is locked; its owner must first choose “Take part in a drill”",
     "drill-too-many": "has reached its policy's daily limit of drills; try again tomorrow",
-    "rollback": "WAS ROLLED BACK and signs nothing; its owner must run `assent quarantine show`",
+    "rollback": "WAS ROLLED BACK and signs nothing; its owner must run `assent quarantine show` "
+    "(on a phone: open the app)",
     "rollback-unproven": "is waiting for its peers to confirm that its record log is current; try again",
     "request-wallet": "DOES NOT KNOW this wallet",
     "drill-outsiders": "cannot be drilled, because every quorum includes an external co-signer",

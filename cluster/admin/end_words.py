@@ -22,13 +22,14 @@ _WORDS = {
     "approve-then": "approve once more on {who} then",
     "approve-later": "approve once more on {who}, {wait} after another node has heard of the change",
     "run": "keep {who} on for {wait} more",
-    "switch-on": "switch {who} on",
+    "switch-on": "switch {who} on (on a phone, open the app; if it is air-gapped, take it a bundle)",
     "switch-on-and-run": "switch {who} on, and keep it on for {wait}",
     "keep-on": "keep {who} on until then, because only its running time counts",
     "be-on": "have {who} on then; it may be off meanwhile, if the other nodes confirm its clock afterwards",
     "stay-on": "keep {who} on until then, or approve there; otherwise the delay is the long one",
     "ask": "look on {who} for its date, which releases before 0.14 do not report",
-    "receive": "have {who} on once the change is signed, so that it receives its new share",
+    "receive": "have {who} on once the change is signed, so that it receives its new share "
+    "(on a phone, open the app; if it is air-gapped, take it a bundle)",
     "consent": "get the missing approval ({who})",
     "too-few": "recover a lost node or end a suspension, because too few nodes can sign this",
 }

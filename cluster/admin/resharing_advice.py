@@ -13,13 +13,16 @@ NO_CHOICE = "a coordinator must choose among the dealers; start one, with this r
 _REACH = "start a computer, open and unlock a phone, or take a bundle to an air-gapped signer"
 
 _HOLDS = {
-    "unapproved": "{node} deals only after its owner's `assent member approve`, and its own delay",
+    "unapproved": "{node} deals only after its owner's `assent member approve` (on a phone, under Members), "
+    "and its own delay",
     "unseen": (
         "changes add up to holders that the owner of {node} has not approved; check them, and approve a change again "
-        "there with `assent member approve ID`, or run `assent wallet refresh --wallet {wallet}`"
+        "there with `assent member approve ID` (on a phone, under Members), "
+        "or run `assent wallet refresh --wallet {wallet}`"
     ),
     "outnumbered": "{node} took part in a rival change; start anew: `assent wallet refresh --wallet {wallet}`",
-    "frozen": "{node} does not deal while wallet {wallet} is frozen; end the freeze there with `assent thaw`",
+    "frozen": "{node} does not deal while wallet {wallet} is frozen; end the freeze there with `assent thaw` "
+    "(on a phone, under Freeze and recover)",
     "unconfirmed": "{node} waits for its peers to confirm that it lost no records; start them, and see `assent doctor`",
     "forgot": (
         "{node} was recovered or rolled back, so it can receive a share only with a new seed phrase; run "
@@ -83,7 +86,8 @@ def for_distrusted(node: str) -> str:
 def for_dealers(names: Sequence[str], wallet: str) -> str:
     """Return how to get these nodes to deal."""
     return (
-        f"on {' or '.join(names)}: approve the change (`assent member approve`), wait for the delay, and keep wallet "
+        f"on {' or '.join(names)}: approve the change (`assent member approve`, or Members on a phone), "
+        "wait for the delay, and keep wallet "
         f"{wallet} unfrozen; {_REACH}. If too few are left, recover one from its seed phrase (`assent recover`)"
     )
 
@@ -92,7 +96,8 @@ def for_receivers(names: Sequence[str], wallet: str) -> str:
     """Return how to get these new holders to certify."""
     return (
         f"every new holder must receive its share, so reach {', '.join(names)}: {_REACH}. If that does not help, see "
-        f"`assent member list` there, or start again with `assent wallet refresh --wallet {wallet}`"
+        f"`assent member list` there (on a phone, Members), "
+        f"or start again with `assent wallet refresh --wallet {wallet}`"
     )
 
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from assent._client.airgap.relay import Relay
 from assent._client.airgap.statements import CarriedStatements, carried_statements
 from assent._client.drill.results import store_drilled
+from assent._client.signing.phones import has_gateway, known_phones
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, Refused, UsageError, Waiting
@@ -205,12 +206,21 @@ def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
         if time.monotonic() > deadline:
             raise Waiting(
                 f"the answer was accepted, but key generation is waiting for {names(reply, relay.roster)} "
-                "(`assent pending` there, or a round trip if air-gapped); "
+                f"({_keygen_advice(relay, reply.nodes)}); "
                 f"then run: assent offline export --to {relay.roster.name_of(signer)}",
                 code="keygen-waiting",
             )
         time.sleep(_POLL_S)
     return _verified_bundle(request, reply, relay.board)
+
+
+def _keygen_advice(relay: Relay, awaited: Sequence[bytes]) -> str:
+    """Say how the awaited nodes go on. Until its first wallet exists, a phone is known only by its usual name."""
+    phones = {*known_phones(relay.datadir), *(["phone"] if has_gateway(relay.datadir) else [])}
+    waiting = [name for key, name in signer_names(relay.roster).items() if key in awaited]
+    if waiting and phones.issuperset(waiting):
+        return f"open the app on {', '.join(waiting)}"
+    return "open the app on a phone, run `assent pending` on a computer, or make a round trip if air-gapped"
 
 
 def _identity(name: str, roster: Roster) -> bytes:

@@ -302,7 +302,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
     ]
     raise Waiting(
         f"{stored}, and {needs}; the coordinator forwards it to {', '.join(missing)} once they are online "
-        "(`assent run` there); run this command again to check",
+        "(`assent run` there, or the app on a phone); run this command again to check",
         code="reply-undelivered",
     )
 

@@ -77,7 +77,8 @@ def reply_to_payee(connection: PersonConnection, payee_id: str, *, consent: bool
     if not _await_receipts(connection, dossier):
         raise Waiting(
             "no node has confirmed your reply; the coordinator forwards it to each once it is online "
-            "(`assent run` there), unless you are suspended there; run this command again to check",
+            "(`assent run` there, or the app on a phone), unless you are suspended there; "
+            "run this command again to check",
             code="reply-undelivered",
         )
     payee = payee_at_approver(person, dossier, now().wall_ms)

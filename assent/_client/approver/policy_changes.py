@@ -124,7 +124,7 @@ def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> No
     if not view.heard:
         raise Waiting(
             f"{roster.name_of(view.terms.node)} has not confirmed your reply; the coordinator forwards it once that "
-            "node is online (`assent run` there); run this command again to check",
+            "node is online (`assent run` there, or the app on a phone); run this command again to check",
             code="reply-undelivered",
         )
     if view.ended and view.ended != (ChangeState.IN_FORCE if consent else ChangeState.CANCELLED):

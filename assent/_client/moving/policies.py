@@ -55,7 +55,8 @@ class PoliciesUnchecked(Event, frozen=True):
         """Return the nodes, and how their owners can check."""
         return (
             f"cannot confirm that wallet {self.successor} has the old wallet's policy at {', '.join(self.nodes)}; "
-            f"a policy for one wallet does not carry over; check `assent policy show --wallet {self.successor}` there"
+            f"a policy for one wallet does not carry over; check `assent policy show --wallet {self.successor}` there "
+            "(on a phone, Limits)"
         )
 
 
@@ -70,7 +71,8 @@ def check_policies(client: ClientSession, old: Charter, new: Charter, *, are_acc
         raise ConfigError(
             f"wallet {new.name} does not have the policy of wallet {old.name} at {', '.join(found.different)}, so "
             f"nothing was moved; there, run `assent policy show --wallet {old.name} > old.yaml` and "
-            f"`assent policy set old.yaml --wallet {new.name}`, then run this command again",
+            f"`assent policy set old.yaml --wallet {new.name}` (on a phone, use Limits), "
+            "then run this command again",
             code="successor-policy-differs",
         )
     if len(found.unknown) >= new.t - (len(new.cosigners) - new.n) and not are_accepted:

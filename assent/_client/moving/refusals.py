@@ -17,6 +17,7 @@ _FEES = frozenset({"policy-fee-max", "policy-fee-rate-max", "policy-fee-share"})
 _RENEWED = ("policy-velocity-", "policy-tier-velocity", "policy-blocks-between")
 """The starts of the codes of limits that allow more as time passes."""
 
+_ON_A_PHONE = "(on a phone, use Limits)"
 _AGAIN = "then run this command again"
 
 
@@ -42,19 +43,20 @@ class Refusal:
         if frozen := self._nodes(_FROZEN):
             return Refused(
                 f"wallet {wallet} is frozen at {frozen}; suspend any stolen device, run "
-                f"`assent thaw --wallet {wallet}` on the node that froze it, wait until the freeze expires at the "
-                f"others (`assent status` there says when), {_AGAIN}; "
+                f"`assent thaw --wallet {wallet}` on the node that froze it (on a phone, use Freeze and recover), "
+                f"wait until the freeze expires at the others (`assent status` there says when), {_AGAIN}; "
                 f"`assent rescue --wallet {wallet}` works while frozen, but pays the policies' rescue address",
                 code="wallet-frozen",
             )
         named = ", ".join(with_codes(node, codes) for node, codes in self.codes.items())
         silent = f"; {', '.join(self.silent)} did not answer, and may allow more" if self.silent else ""
         unlisted = self._nodes(_DESTINATION)
-        allow = f"on {unlisted}, run `assent policy allow {address} --name {successor} --wallet {wallet}`"
+        allow = f"on {unlisted}, run `assent policy allow {address} --name {successor} --wallet {wallet}` {_ON_A_PHONE}"
         if any(code.startswith(_RENEWED) for codes in self.codes.values() for code in codes):
             return Waiting(
                 f"the budgets allow no more for now at {named}{silent}; run this command again when they do (see "
-                f"`assent policy show --budgets --wallet {wallet}` there){f', or {allow}' if unlisted else ''}",
+                f"`assent policy show --budgets --wallet {wallet}` there, or Limits on a phone)"
+                f"{f', or {allow}' if unlisted else ''}",
                 code="move-budget",
             )
         advice = allow if unlisted else self._advice(wallet)
@@ -66,7 +68,7 @@ class Refusal:
         if nodes := self._nodes("policy-list-age"):
             return f"wait until the address has been listed long enough at {nodes}"
         return (
-            f"loosen the policy there with `assent policy set FILE --wallet {wallet}`, or use "
+            f"loosen the policy there with `assent policy set FILE --wallet {wallet}` {_ON_A_PHONE}, or use "
             f"`assent rescue --wallet {wallet}`"
         )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from assent._client.signing.forbidden import forbidden_error, forbidden_outputs
-from assent._client.signing.remedies import REMEDIES
+from assent._client.signing.remedies import REMEDIES, remedy_for
 from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
@@ -86,7 +86,7 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
                 code="refused-by-nodes",
             )
         case StatusState.REJECTED:
-            known = (REMEDIES[code].format(nodes="a node") for code in view.codes if code in REMEDIES)
+            known = (remedy_for(REMEDIES[code], ["a node"]) for code in view.codes if code in REMEDIES)
             remedies = "".join(f"; {remedy}" for remedy in known)
             return Refused(
                 f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
@@ -115,9 +115,12 @@ def _policy_advice(view: SigningView, outputs: Sequence[SpendOutput]) -> str:
         return "; the policies demand a signed intent"
     if codes == {"policy-wait-expired"}:
         return "; the policies let this payment wait no longer, whatever its own expiry, so start it again"
-    explain = f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused"
+    explain = (
+        f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused "
+        "(on a phone, open the payment)"
+    )
     payees = [place(output) for output in outputs if output.address]
     if "policy-destination" not in codes or not payees:
         return explain
     payee = payees[0] if len(payees) == 1 else "ADDRESS"
-    return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO`"
+    return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO` on a computer"

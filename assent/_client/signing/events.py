@@ -266,14 +266,16 @@ class NodeDelays(Event, frozen=True):
     node: str
     codes: tuple[str, ...]
     request_id: bytes
+    is_phone: bool = False
 
     def describe(self) -> str:
-        """Return the node's name and the command that explains the delay."""
+        """Return the node's name and where the delay is explained."""
+        command = "doctor" if awaits_chain(self.codes) else f"explain {_short(self.request_id)}"
+        look = "open the app" if self.is_phone else f"run `assent {command}`"
         if awaits_chain(self.codes):
             waits = with_codes(f"{self.node} waits for {lacking_view(self.codes)}", self.codes)
-            return f"{waits}; if this takes more than a minute, run `assent doctor` on {self.node}"
-        command = f"`assent explain {_short(self.request_id)}`"
-        return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"
+            return f"{waits}; if this takes more than a minute, {look} on {self.node}"
+        return f"waiting for {with_codes(self.node, self.codes)}: {look} on {self.node} to see why"
 
 
 class SignersAwaited(Event, frozen=True):
@@ -309,13 +311,17 @@ class NodesAwaited(Event, frozen=True):
 
     level: ClassVar[Level] = Level.WARNING
     nodes: tuple[str, ...]
+    phones: tuple[str, ...] = ()
 
     def describe(self) -> str:
-        """Return a message that names the unreachable nodes and says how to start them."""
-        return (
-            f"waiting for {' or '.join(self.nodes)} to connect: run `assent run` there, "
-            "or open Assent on a phone; an air-gapped signer needs `assent offline export` here"
-        )
+        """Return a message that names the unreachable nodes and says how to reach each kind of device."""
+        ways = [f"open the app on {' or '.join(self.phones) or 'a phone'}"]
+        if len(self.phones) < len(self.nodes):
+            ways.append(
+                "run `assent run` on an online computer; an air-gapped signer stays offline, and needs "
+                "`assent offline export` here"
+            )
+        return f"waiting for {' or '.join(self.nodes)} to connect: {', or '.join(ways)}"
 
 
 class NodeIncompatible(NodeAbsent, frozen=True):

@@ -1,10 +1,13 @@
-"""Which nodes are phones, as far as the gateway on a client's device knows."""
+"""Which nodes are phones, as far as the gateway on a client's device knows, and advice that suits them."""
 
 from __future__ import annotations
 
-from cluster.io.storage.datadir import DataDir
+from collections.abc import Collection, Sequence
 
-__all__ = ["known_phones"]
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
+
+__all__ = ["by_device", "has_gateway", "known_phones"]
 
 
 def known_phones(client: DataDir) -> list[str]:
@@ -14,3 +17,21 @@ def known_phones(client: DataDir) -> list[str]:
     # The coordinator is beside the first device's client, and inside a client that replaced both.
     devices = (DataDir(client.root.parent, client.network), client)
     return [name for device in devices for name in PhoneBackups(device.beside("coordinator").path).names()]
+
+
+def has_gateway(datadir: DataDir) -> bool:
+    """Return True if the coordinator beside this node or client serves phones."""
+    devices = (DataDir(datadir.root.parent, datadir.network), datadir)
+    coordinators = (device.beside("coordinator") for device in devices)
+    return any(it.config_file.exists() and read_config(it).door is not None for it in coordinators)
+
+
+def by_device(
+    names: Sequence[str], phones: Collection[str], command: str, in_app: str = "open the app"
+) -> str:
+    """Advise `command` on the computers among `names`, and `in_app` on the phones, which have no terminal."""
+    groups = {
+        f"run `{command}`": [name for name in names if name not in phones],
+        in_app: [name for name in names if name in phones],
+    }
+    return ", and ".join(f"{act} on {', '.join(group)}" for act, group in groups.items() if group)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
+
+from assent._client.signing.phones import by_device
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.offers import NONCES_USED
 from policy.judging.tags import CHAIN_BEHIND, CHAIN_FRESH, CHAIN_QUORUM, CHAIN_SLOW
 
-__all__ = ["CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice"]
+__all__ = ["CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice", "remedy_for"]
 
 _GAP_COMMANDS = {
     "foreign-input": "assent address --used N",
@@ -18,12 +21,12 @@ _GAP_COMMANDS = {
 REMEDIES = {
     "restart-needed": "restart-needed: {nodes} could not load the code that this wallet needs; restart {nodes}",
     UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
-    "start the other nodes, or run `assent quarantine end` on {nodes}, which counts its budgets as used up "
+    "start the other nodes, or {end_wait}, which counts its budgets as used up "
     "(an anchor avoids this wait)",
     **{
         code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
-        "on the nodes, and the coordinators will follow (software of the first release searches only 1,000 addresses "
-        "ahead, and must be upgraded)"
+        "on the nodes that are computers, and the coordinators will follow (software of the first release searches "
+        "only 1,000 addresses ahead, and must be upgraded)"
         for code, command in _GAP_COMMANDS.items()
     },
     NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
@@ -40,6 +43,12 @@ VIEW_REMEDIES = {
 }
 
 CLOCK_REMEDY = "rollback-unproven: the wait of {nodes} ends by itself once the clocks are correct"
+
+
+def remedy_for(remedy: str, nodes: Sequence[str], phones: Collection[str] = ()) -> str:
+    """Fill in a remedy for the nodes that gave its code."""
+    end_wait = by_device(nodes, phones, "assent quarantine end", "end the wait in the app")
+    return remedy.format(nodes=", ".join(nodes), end_wait=end_wait)
 
 
 def gap_limit_advice(code: str) -> str:

@@ -33,7 +33,8 @@ from assent._client.signing.events import (
     still_text,
     with_codes,
 )
-from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES
+from assent._client.signing.phones import by_device
+from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES, remedy_for
 from assent._client.signing.verdict_words import clock_problem, owners_advice, status_of, waits_for
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
@@ -160,7 +161,8 @@ class Verdicts:
             away = [name for name in away if name in still.names("connect")]
         elif usable >= self.needed(view):
             away = []
-        return self._unreported([NodesAwaited(tuple(away))] if away else [])
+        phones = tuple(name for name in away if name in self._phones)
+        return self._unreported([NodesAwaited(tuple(away), phones)] if away else [])
 
     def still_needed(self, view: SigningView) -> StillNeeded | None:
         """Return who must still act on an open request, or None if the verdicts do not say."""
@@ -250,12 +252,12 @@ class Verdicts:
         remedies = REMEDIES | ({UNPROVEN: CLOCK_REMEDY} if self.wrong_clocks() else {})
         advice = []
         for code in (*remedies, *VIEW_REMEDIES):
-            if not (nodes := ", ".join(name for name, codes in given if code in codes)):
+            if not (names := [name for name, codes in given if code in codes]):
                 continue
             if code in remedies:
-                advice.append(remedies[code].format(nodes=nodes))
+                advice.append(remedy_for(remedies[code], names, self._phones))
                 continue
-            doctor = f"run `assent doctor` on {nodes}"
+            nodes, doctor = ", ".join(names), by_device(names, self._phones, "assent doctor")
             whole = f"waiting for {lacking_view([code])} on {nodes} ({code}): {VIEW_REMEDIES[code]}; {doctor}"
             is_repeat = not is_early and RemedyKnown(whole) in self._reported
             advice.append(f"for {code}, {doctor}" if is_repeat else whole)
@@ -347,7 +349,7 @@ class Verdicts:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
         if NEEDS_OWNER in node.verdict.codes:  # the owner can approve while the delay runs
             return ApprovalAwaited(name, (ASK,), request_id, name in self._phones)
-        return NodeDelays(name, codes, request_id)
+        return NodeDelays(name, codes, request_id, name in self._phones)
 
     def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
         return [

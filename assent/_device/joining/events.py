@@ -57,7 +57,8 @@ class AwaitingStorage(Event, frozen=True):
 
     def describe(self) -> str:
         return (
-            f"waiting for {', '.join(self.names)} to finish pairing (if interrupted, run `assent join` there)"
+            f"waiting for {', '.join(self.names)} to finish pairing (if interrupted, run `assent join` there, "
+            "open the app on a phone, or carry the next file to an air-gapped signer)"
         )
 
 

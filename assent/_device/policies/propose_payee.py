@@ -50,7 +50,7 @@ def proposal_waits(proposal: PayeeProposed) -> ClusterError:
     if "pending" not in states and states != {"unknown"}:
         return Refused(
             f"no node that has answered takes the proposal {short_id}, for the reasons above; a node's owner can "
-            "add the payee there with `assent policy allow ADDRESS --here`",
+            "add the payee there with `assent policy allow ADDRESS --here` (on a phone, use Limits)",
             code="payee-not-taken",
         )
     text = f"the payee waits as proposal {short_id}"

@@ -24,7 +24,7 @@ def _waits(status: Joining | Gathering | Finishing) -> list[str]:
         return ["`assent status` on the first device names who is awaited"]
     if isinstance(status, Finishing):
         return [
-            f"waiting for {name}: `assent join` there"
+            f"waiting for {name}: `assent join` there (on a phone, open the app; if air-gapped, carry the next file)"
             for name in status.unfinished
             if name != status.own_name
         ]
@@ -33,5 +33,5 @@ def _waits(status: Joining | Gathering | Finishing) -> list[str]:
         return [
             f"waiting for the approval at {present}: type the confirmation code that each screen asks for"
         ]
-    waiting = f"waiting for {status.missing} more: `assent join {status.invitation}` on each"
+    waiting = f"waiting for {status.missing} more: `assent join {status.invitation}` on each online computer"
     return [f"here: {present}", waiting] if present else [waiting]

@@ -182,7 +182,10 @@ def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: 
     """
     with as_voter(call) as voter:
         propose(call, voter, resumption(voter.shown(), names, spares), yes=yes)
-    call.output.talk("at each other node, the suspension stays unless its owner runs `assent member approve`")
+    call.output.talk(
+        "at each other node, the suspension stays unless its owner runs `assent member approve` "
+        "(on a phone, use Members)"
+    )
 
 
 @member.command()

@@ -106,7 +106,7 @@ def _replace_member(call: Call, wish: Replacement, options: NewcomerOptions) -> 
     def vacancy_of(shown: MembersShown) -> Vacancy:
         vacancy = replacement(shown, wish.names, wish.successor, options.listen)
         if wish.stolen:
-            advice = f"run `assent member suspend {' '.join(wish.names)}` on every node now"
+            advice = f"run `assent member suspend {' '.join(wish.names)}` on every node now (on a phone, use Members)"
             call.output.talk(f"warning: the thief can act until this change counts; {advice}", Level.WARNING)
         return vacancy
 

@@ -79,7 +79,8 @@ def _progress_rows(change: ChangeShown) -> Iterator[str]:
         yield f"in all, it needs the consent of {' and '.join(change.needs)}{'; you have consented' * has_consented}"
         yield (
             f"others may have consented already; only {one_line(change.node)} knows who, and "
-            "`assent policy changes` shows it there"
+            "`assent policy changes` shows it there "
+            "(on a phone, Limits)"
         )
     if change.earliest_ms is not None and is_ahead(change.earliest_ms):
         yield f"it takes effect on {local_date(change.earliest_ms)} at the earliest"

@@ -1,76 +1,55 @@
-"""The code that speaks to one kind of device names only commands that work there."""
+"""Advice suits the device that it is about: a phone has no terminal, and an air-gapped signer no network."""
 
-from __future__ import annotations
-
-import ast
-from collections.abc import Iterator
-from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from worlds.advice import WORKS, advised
+from handset.standin import Home
+from handset.viewer import SOLO
 
-ROOT = Path(__file__).parents[3] / "assent"
-
-_ANSWERS = (
-    "cli/entry_rows.py",
-    "cli/explain.py",
-    "cli/policy/shown.py",
-    "cli/inbox/reply.py",
-    "_device/inbox/found.py",
-    "cli/inbox/rows.py",
-)
-SPEAKS_TO = {
-    "approver": (
-        *_ANSWERS,
-        "_client/approver/*.py",
-        "_device/inbox/at_approver.py",
-        "_device/policies/reviewing.py",
-        "cli/inbox/approver.py",
-        "cli/member/answering.py",
-        "cli/people.py",
-        "cli/policy/person_changes.py",
-        "cli/prompts.py",
-    ),
-    "node": (
-        *_ANSWERS,
-        "_client/relayed/*.py",
-        "_device/inbox/at_node.py",
-        "cli/inbox/node.py",
-        "cli/money/relayed.py",
-    ),
-    "client": ("_device/inbox/at_client.py", "cli/inbox/client.py", "cli/money/payments.py"),
-    "signer": (
-        "_device/inbox/at_signer.py",
-        "cli/inbox/signer.py",
-        "cli/offline/prompts.py",
-        "cli/policy/shown.py",
-    ),
-}
+from assent._client.airgap import bundles
+from assent._client.moving.policies import PoliciesUnchecked
+from assent._client.moving.refusals import Refusal
+from assent._client.node_alarms import alarm_text
+from assent._client.signing.events import NodesAwaited
+from assent._client.signing.phones import by_device
+from cluster.admin import resharing_advice
+from cluster.admin.status_replies import Alarm
+from cluster.errors import Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.offline import BundleReply, Outcome
 
 
-def sentences(file: Path) -> Iterator[str]:
-    """Yield the strings of a module, without its docstrings."""
-    nodes = list(ast.walk(ast.parse(file.read_text())))
-    skipped = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
-    skipped |= {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
-    for node in nodes:
-        is_text = isinstance(node, ast.JoinedStr) or (
-            isinstance(node, ast.Constant) and isinstance(node.value, str)
-        )
-        if is_text and id(node) not in skipped:
-            yield ast.unparse(node)
+@pytest.mark.parametrize("has_gateway", [True, False])
+def test_key_generation_that_waits_for_the_phone_says_to_open_the_app(tmp_path, monkeypatch, has_gateway):
+    roster, home = Home(SOLO).roster, DataDir(tmp_path / "home", "regtest")
+    keys = {node.name: node.identity for node in roster.nodes}
+    monkeypatch.setattr(bundles, "has_gateway", lambda datadir: has_gateway)
+    monkeypatch.setattr(bundles, "_ONLINE_KEYGEN_S", -1)
+    reply = BundleReply(Outcome.READY, (keys["phone"],))
+    relay = SimpleNamespace(datadir=home, roster=roster, ask=lambda request: reply)
+    with pytest.raises(Waiting, match="open the app on") as raised:
+        bundles.next_keygen_bundle(relay, keys["offline"])
+    assert ("assent pending" not in str(raised.value)) == has_gateway
 
 
-@pytest.mark.parametrize(
-    ("device", "pattern"), [(kind, it) for kind, files in SPEAKS_TO.items() for it in files]
-)
-def test_advice_names_only_commands_that_work_on_the_readers_device(device: str, pattern: str) -> None:
-    files = list(ROOT.glob(pattern))
-    assert files
-    for file in files:
-        allowed = WORKS[device]
-        assert [text for text in sentences(file) if advised(text) - allowed] == [], file
+def test_each_kind_of_device_gets_its_own_advice():
+    advice = by_device(["home", "pixel"], ["pixel"], "assent doctor")
+    assert advice == "run `assent doctor` on home, and open the app on pixel"
+    assert "`" not in NodesAwaited(("pixel",), ("pixel",)).describe()
+    assert "an air-gapped signer stays offline" in NodesAwaited(("safe",)).describe()
 
 
-def test_a_command_for_another_device_counts_only_if_the_text_does_not_say_so() -> None:
-    assert advised("see `assent policy set FILE`; then run `assent run` there") == {"policy set"}
+def test_advice_about_a_node_of_unknown_kind_covers_a_phone():
+    codes = ("policy-frozen", "policy-destination", "policy-velocity-sum", "policy-amount")
+    texts = [
+        *(str(Refusal({"pixel": (code,)}).error("old", "new", "ADDRESS")) for code in codes),
+        PoliciesUnchecked(("pixel",), "old", "new").describe(),
+        alarm_text(Alarm("peer-rolled-back", "pixel", "")),
+        *(
+            next(resharing_advice.for_hold(hold, "old", "pixel"))
+            for hold in ("unapproved", "unseen", "frozen")
+        ),
+        resharing_advice.for_dealers(["pixel"], "old"),
+        resharing_advice.for_receivers(["pixel"], "old"),
+    ]
+    assert [text for text in texts if "on a phone" not in text] == []

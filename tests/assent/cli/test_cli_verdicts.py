@@ -255,3 +255,16 @@ def test_a_phone_is_not_told_to_run_a_command(world: World, asked: SigningView, 
     [advice] = verdicts.approval_advice(view)
     assert advice.startswith("1 of node1, node2 must approve: run `assent approve ")
     assert advice.endswith("` on node2, or approve it in the app on node1")
+
+
+@pytest.mark.parametrize(
+    "code", ["policy-chain-quorum", "policy-chain-fresh", "policy-wait", "rollback-unproven"]
+)
+def test_a_phone_that_waits_is_not_told_to_run_a_command(world: World, asked: SigningView, code: str) -> None:
+    view, verdicts = SigningView(asked.asked, "asking"), Verdicts(world.roster, ["node1"])
+    keys = [world.seats[name].identity.public for name in world.node_names]
+    waits = NodeView("online", replace(node(WAIT).verdict, codes=(code,)))
+    view.nodes = {keys[0]: node(YES), keys[1]: waits, keys[2]: node(None, "unreachable")}
+    shown = "\n".join([*(event.describe() for event in verdicts.events(view)), *verdicts.remedies()])
+    assert "the app on node1" in shown
+    assert "` on node1" not in shown

@@ -82,7 +82,8 @@ TROUBLE: dict[str, str] = {
     "other-plan": "the first device restarted the pairing; run `assent join` again here",
     "began-anew": (
         "{who} restarted in the middle of the pairing; run `assent start` again on the first device, "
-        "then `assent join` on the others (seed phrases and passphrases stay valid)"
+        "then `assent join` on the others "
+        "(on a phone, open the new link; seed phrases and passphrases stay valid)"
     ),
     "words-differ": (
         "the pairing was rejected on {who}, so an attacker may be between the devices; no wallet was "

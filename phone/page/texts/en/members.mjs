@@ -110,7 +110,7 @@ export default {
   "end.be-on": "Have “{who}” on then. It may be off meanwhile, if the other devices confirm its clock afterwards.",
   "end.stay-on": "Keep “{who}” on until then, or approve it there. Otherwise the wait is much longer.",
   "end.ask": "Look on “{who}” for its date. Its version of Assent does not report it.",
-  "end.receive": "Have “{who}” on once the change is signed, so that it receives its new key share.",
+  "end.receive": "Have “{who}” on once the change is signed, so that it receives its new key share. If it is air-gapped, carry the change to it instead.",
   "end.consent": "Get the missing approval ({who}).",
   "end.too-few": "Too few devices can sign this. Recover a lost one, or end a suspension.",
   "change.delay": "Wait on this device",

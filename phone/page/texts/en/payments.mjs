@@ -142,7 +142,7 @@ export default {
   "payment.offline": "This device is offline, so the others may not have your answer yet. Keep the app open until it is connected.",
   "payment.only-delay": "Nothing is sent yet. It now waits only for a delay.",
   "payment.bump.lead": "The money is on its way, but the network has not confirmed it yet.",
-  "payment.away": { one: "{names} is not connected, so switch it on first.", other: "{names} are not connected, so switch them on first." },
+  "payment.away": { one: "{names} is not connected. Switch it on or, if it is air-gapped, carry the payment to it.", other: "{names} are not connected. Switch them on, or carry the payment to one that is air-gapped." },
   "payment.keep-open": "Keep this app open until it is signed.",
   "payment.undelivered": "Your answer is still being delivered, so keep this app open.",
   "payment.may-freeze": "If you do not know who asked for it, freeze the wallet.",
