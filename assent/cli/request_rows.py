@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from assent._client.signing.events import awaited_line, lacking_view, still_text
+from assent._client.signing.events import awaited_line, carry_advice, lacking_view, still_text
 from assent.cli.output import foreign
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
@@ -13,8 +13,17 @@ from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShow
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from policy.judging.tags import HOURS, awaits_chain
+from policy.profile.wording import remaining
 
-__all__ = ["after_rejection", "approval_rows", "people_in", "spend_rows", "spend_rows_of", "status_rows"]
+__all__ = [
+    "after_rejection",
+    "approval_rows",
+    "carry_rows",
+    "people_in",
+    "spend_rows",
+    "spend_rows_of",
+    "status_rows",
+]
 
 _PAYS = re.compile(r"pay [0-9_]+sat to ")
 
@@ -67,11 +76,23 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
         rows.append(f"  expires: {local_date(request.expires_at_ms)}")
     if request.approvals is not None:
         rows += approval_rows(request.approvals, people)
+    rows += carry_rows(request, request.approvals)
     if request.number and request.state == "open":
         rows.append(
             f"  number: approving takes the six digits that `assent pay` and `assent payments {request.id[:16]}` "
             f"show on {request.client}, or on the device that started the payment"
         )
+    return rows
+
+
+def carry_rows(request: RequestShown, approvals: Approvals | None) -> list[str]:
+    """Say how a request gets to the air-gapped signer that must sign it, and when others can sign instead."""
+    if approvals is None or approvals.still is None or not approvals.still.names("carry"):
+        return []
+    rows = [f"  to take it there: {carry_advice(request.id)}"]
+    if request.awaited_roles and request.awaited_ms:
+        roles = " and ".join(request.awaited_roles)
+        rows.append(f"  the other devices can sign without {roles} in {remaining(request.awaited_ms)}")
     return rows
 
 

@@ -129,7 +129,8 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     stances[roster.name_of(node.me)] = Stance(own.decision, codes, own.conditions, own.policy_digest)
     latest_first = sorted(counted, key=lambda reply: -reply.at_ms)
     approvers = [roster.name_of(reply.identity) for reply in latest_first if reply.yes]
-    approvals = _with_still(approvals, fewest_acts(ticket.subject, roster, stances, approvers))
+    still = fewest_acts(ticket.subject, roster, stances, approvers, air_gap=ticket.votes.air_gap)
+    approvals = _with_still(approvals, still)
     # The others' verdicts arrive later than a reply, so only this node's own count shows that one has lapsed.
     is_short = any(tally.have < min(tally.need, len(approvers)) for tally in tallies_in(codes))
     return _with_lapsed(approvals) if is_short else approvals

@@ -106,7 +106,7 @@ class Coordinator:
         self.presence = Presence(SCHEMES, roster, self.members)
         self.keygen = KeygenHandler(roster, self.presence)
         self.signing = SigningHandler(roster, self.presence, self.keygen.wallets, records)
-        self.air_gapped: set[bytes] = set()
+        self.air_gapped = self.presence.air_gapped
         """The nodes that are known to answer by files, and so take days."""
         mailbox = Mailbox()
         self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)

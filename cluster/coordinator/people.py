@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
 from cluster.coordinator.keygens import Keygens
@@ -31,6 +32,7 @@ from cluster.protocol.messages.kinds import (
     Status,
     StatusQuery,
 )
+from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import check_person_about, read_person
@@ -203,7 +205,10 @@ class PeopleHandler:
     def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
         """Send a member the verdicts and replies on a request, once it has greeted."""
         if self._presence.has_greeted(addressee):
-            turn.send_about(job, Kind.ACTIVITY, addressee, Activity((self.votes(job),), more=False))
+            votes = Activity((self.votes(job),), more=False)
+            if air_gap := air_gap_of(job, self._presence, turn.now):
+                votes = VOTES_AIR_GAP.put(votes, air_gap, [self._presence.revision(addressee)])
+            turn.send_about(job, Kind.ACTIVITY, addressee, votes)
 
     def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
         """Send the approvers' replies, if there are any, to a request's client or an approver that asks about it."""

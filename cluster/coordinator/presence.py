@@ -38,6 +38,7 @@ class Presence:
         self._seen: dict[bytes, _Seen] = {}
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
         self._revisions: dict[bytes, bytes] = {}
+        self.air_gapped: set[bytes] = set()
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
         """Check the time in a node's heartbeat. If it is off by over MESSAGE_LIFE_MS, keep the heartbeat as proof."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
@@ -21,6 +22,7 @@ from cluster.protocol.messages.kinds import (
     Status,
 )
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.tails import STATUS_AIR_GAP
 from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 from cluster.protocol.wallets.charter import Charter
 
@@ -54,7 +56,10 @@ class SigningReplies:
             )
             for member in job.subject.wallet.charter.members
         )
-        turn.send_about(job, Kind.STATUS, client, Status(job.state_now(turn.now), job.codes, nodes))
+        status = Status(job.state_now(turn.now), job.codes, nodes)
+        if air_gap := air_gap_of(job, self._presence, turn.now):
+            status = STATUS_AIR_GAP.put(status, air_gap, [self._presence.revision(client)])
+        turn.send_about(job, Kind.STATUS, client, status)
 
     def send_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:
         """Send the client the outcome of an ended request."""

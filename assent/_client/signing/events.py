@@ -59,6 +59,11 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_
     return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
 
 
+def carry_advice(request_id: str) -> str:
+    """Return the command that takes a request to an air-gapped signer."""
+    return f"run `assent offline carry {request_id[:16]} --out FOLDER`, with a folder on a USB drive"
+
+
 def delay_text(ends_ms: int) -> str:
     """Return the sentence that says when a policy's delay ends."""
     return f"{_DELAY_ENDS} {local_date(ends_ms)}"
@@ -292,6 +297,17 @@ class SignersAwaited(Event, frozen=True):
             f"instead, unless {' or '.join(self.nodes)} rejects it (a computer counts this time only while it runs, "
             "so leave on those that will sign)"
         )
+
+
+class RoundTripNeeded(Event, frozen=True):
+    """An air-gapped signer must sign the request."""
+
+    level: ClassVar[Level] = Level.WARNING
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return the command that takes the request there."""
+        return f"to take it to the air-gapped signer, {carry_advice(self.request_id.hex())}"
 
 
 class NodeAbsent(Event, frozen=True):

@@ -134,7 +134,9 @@ def ask(
             view.resend_if_lost()
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
             is_current = connection.client.cluster.greeted
-            is_enough = is_current and (until(view, verdicts) or (offline and _needs_a_round_trip(view)))
+            is_enough = is_current and (
+                until(view, verdicts) or (offline and _needs_a_round_trip(view, verdicts))
+            )
             return is_enough or not view.open or view.hopeless
 
         try:
@@ -149,7 +151,7 @@ def ask(
         client.progress(RequestSigned(_approvers(client, view, verdicts)))
         return view, verdicts
     report_news(client.progress, verdicts, view)
-    if offline and view.open and _needs_a_round_trip(view):
+    if offline and view.open and _needs_a_round_trip(view, verdicts):
         raise _round_trip_error(view, verdicts)
     raise outcome_error(view, verdicts, silence, heard=heard, resume=resume)
 
@@ -178,7 +180,8 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
     short_id = view.subject.request_id.hex()[:16]
     asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
     first = f"once enough of {asking} have approved with `assent approve {short_id}`, " if asking else ""
-    if (awaited := verdicts.signers_awaited()) is not None:
+    awaited, still = verdicts.signers_awaited(), verdicts.still_needed(view)
+    if awaited is not None and not (still and set(awaited.nodes) <= set(still.names("carry"))):
         first = f"{awaited.describe()}; to sign without {' and '.join(awaited.nodes)}, approve it, wait, and then "
     return Waiting(
         f"waiting for the air-gapped signer: {first}run `assent offline export {short_id}` and take the bundle to it",
@@ -186,13 +189,15 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
     )
 
 
-def _needs_a_round_trip(view: SigningView) -> bool:
-    """Return True if all reachable nodes have answered and too few approve, so an air-gapped signer is needed."""
+def _needs_a_round_trip(view: SigningView, verdicts: Verdicts) -> bool:
+    """Return True if all reachable nodes have answered, and too few approve or they demand an air-gapped signer."""
     reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
     if any(verdict is not None and awaits_chain(verdict.codes) for verdict in reachable):
         return False
     approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
-    return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
+    still = verdicts.still_needed(view)
+    is_short = approving < view.subject.route.approvals or bool(still and still.names("carry"))
+    return bool(view.nodes) and None not in reachable and is_short
 
 
 def submit(

@@ -8,6 +8,7 @@ from assent._client.signing.events import (
     ABSENCES,
     APPROVER_CODES,
     IN_THE_APP,
+    carry_advice,
     delay_text,
     lacking_view,
     needs_owner,
@@ -70,7 +71,7 @@ def wait_left(codes: Collection[str]) -> str:
     return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"
 
 
-def waits_for(still: StillNeeded | None, name: str, node: NodeView) -> tuple[str, ...]:
+def waits_for(still: StillNeeded | None, name: str, node: NodeView, request_id: bytes) -> tuple[str, ...]:
     """Return a sentence for each thing that must still happen before this node signs."""
     if still is None:
         return ()
@@ -78,7 +79,8 @@ def waits_for(still: StillNeeded | None, name: str, node: NodeView) -> tuple[str
     asks_people = bool(tallies_in(codes) or people_in(codes))
     acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
     ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
-    return (*map(sentence, acts), *([delay_text(ends_ms)] if ends_ms else []))
+    how = [carry_advice(request_id.hex())] if name in still.names("carry") else []
+    return (*map(sentence, acts), *how, *([delay_text(ends_ms)] if ends_ms else []))
 
 
 def owners_advice(names: list[str], on_phones: Collection[str], command: str, some: str) -> str:

@@ -26,6 +26,7 @@ from assent._client.signing.events import (
     RemedyKnown,
     RepeatReported,
     RequestIdentified,
+    RoundTripNeeded,
     SignersAwaited,
     is_only_delay,
     lacking_view,
@@ -110,6 +111,7 @@ class Verdicts:
         self._reported: set[Event] = set()
         self._awaited: tuple[str, ...] = ()
         self._still: StillNeeded | None = None
+        self._request_id = b""
 
     def news(self, view: _HasNodes) -> list[str]:
         """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
@@ -123,7 +125,7 @@ class Verdicts:
         `defer_waits` suppresses "waiting for approval" and similar events while the other nodes might still
         sign on their own, or have not answered.
         """
-        self._votes, self._nodes = view.votes, view.nodes
+        self._votes, self._nodes, self._request_id = view.votes, view.nodes, view.subject.request_id
         deferred = _HOLDING if defer_waits and (_may_sign_at_once(view) or not self.have_answered()) else ()
         self._still = None if deferred else self.still_needed(view)
         request_id, changed = view.subject.request_id, self._update(view, deferred)
@@ -147,7 +149,12 @@ class Verdicts:
             # Each renewed verdict gives a slightly different time, which is no news.
             after += [awaited] if awaited.nodes != self._awaited else []
             self._awaited = awaited.nodes
+        after += self._round_trip(view, self._still)
         return [*self._unreported(before), *events, *self._unreported(after)]
+
+    def _round_trip(self, view: SigningView, still: StillNeeded | None) -> list[Event]:
+        is_needed = still is not None and still.names("carry") and self.have_answered()
+        return [RoundTripNeeded(view.subject.request_id)] if is_needed else []
 
     def missing_nodes(self, view: SigningView) -> list[Event]:
         """Return `[NodesAwaited]` the first time that signing is blocked by unreachable nodes, and otherwise `[]`."""
@@ -171,7 +178,9 @@ class Verdicts:
         nodes = {self._roster.name_of(key): node for key, node in view.nodes.items()}
         stances = {name: Stance.of(node.verdict) for name, node in nodes.items() if node.verdict is not None}
         off = [name for name, node in nodes.items() if node.reach in _UNUSABLE]
-        still = fewest_acts(view.subject, self._roster, stances, view.votes.approvers(), off)
+        still = fewest_acts(
+            view.subject, self._roster, stances, view.votes.approvers(), off, view.votes.air_gap
+        )
         return None if still is None or still.names("unknown") else still
 
     def names(self, *decisions: Decision) -> list[str]:
@@ -236,7 +245,7 @@ class Verdicts:
             advice.append(
                 f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
             )
-        return advice
+        return [*advice, *(event.describe() for event in self._round_trip(view, still))]
 
     def _owners_needed(self, still: StillNeeded | None) -> list[str]:
         if still is not None:
@@ -290,7 +299,7 @@ class Verdicts:
                 node.reach,
                 None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
                 () if node.verdict is None else tuple(node.verdict.codes),
-                waits_for=waits_for(self._still, self._roster.name_of(key), node),
+                waits_for=waits_for(self._still, self._roster.name_of(key), node, self._request_id),
             )
             for key, node in self._nodes.items()
         )

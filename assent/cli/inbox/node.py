@@ -15,7 +15,7 @@ from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.output import Output
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import after_approval
-from assent.cli.request_rows import after_rejection, approval_rows, people_in, spend_rows_of
+from assent.cli.request_rows import after_rejection, approval_rows, carry_rows, people_in, spend_rows_of
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.late_replies import check_refusal, require_open
@@ -89,7 +89,9 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
     if rows := _answer_rows(node, approvals):
         call.output.talk("\n".join(rows))
     check_approval(result)
-    if isinstance(matter, RequestShown) and not is_blocked(approvals):
+    if isinstance(matter, RequestShown) and (rows := carry_rows(matter, approvals)):
+        call.output.talk("\n".join(rows))
+    elif isinstance(matter, RequestShown) and not is_blocked(approvals):
         by_channel = matter.channel_payment is not None
         call.output.talk(after_approval(matter.wallet, matter.note, by_channel=by_channel))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from assent._client.signing.events import awaited_line, still_text
+from assent._client.signing.events import awaited_line, carry_advice, still_text
 from assent._device.inbox.at_node import NodeInbox
 from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.member.screens import change_text
@@ -60,6 +60,8 @@ def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, 
     still = still_text(approvals.still) if approvals and approvals.still else ""
     rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  {awaited_line(still)}"] if still else []
+    if approvals and approvals.still and approvals.still.names("carry"):
+        rows.append(f"  to take it there: {carry_advice(request_id)}")
     short = request_id[:16]
     return "\n".join([*rows, f"  `assent explain {short}` shows it, and `assent refuse {short}` rejects it"])
 

@@ -92,6 +92,12 @@ OLDER_VOTERS = Field(23, "Beats", "older_voters", bytes)
 PAYMENT_LIFE = Field(41, "PaymentRecord", "life_ms", int)
 FRONT_END = Field(43, "PaymentRecord", "front_end", str)
 ATTEMPT_LIFE = Field(45, "AttemptRecord", "life_ms", int)
+
+AirGap = tuple[tuple[int, ...], bool]
+"""The participant indexes of a request's air-gapped signers, and whether the request was made for them. For display."""
+STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", AirGap)
+VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", AirGap)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -103,6 +109,8 @@ FIELDS: tuple[Field[Any], ...] = (
     PAYMENT_LIFE,
     FRONT_END,
     ATTEMPT_LIFE,
+    STATUS_AIR_GAP,
+    VOTES_AIR_GAP,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

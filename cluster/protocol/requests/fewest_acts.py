@@ -1,7 +1,8 @@
 """Finds the quorum that meets the verdicts' conditions with the fewest acts. Only screens use it, and no signer.
 
 A node that is off is the last resort, then one that has not answered or does not say what it waits for. Among the
-other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay.
+other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay. An air-gapped
+signer comes after a node that is off, unless the request was made for it.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Literal
 
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.messages.tails import AirGap
 from cluster.protocol.requests.approvals import conditions_of
 from cluster.protocol.requests.report_codes import NEEDS_OWNER, delay_end_in, people_in, tallies_in, wait_in
 from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
@@ -29,8 +31,8 @@ __all__ = ["Stance", "fewest_acts"]
 _MOST_QUORUMS = 300
 """The most quorums of one size that are compared, the likeliest first. Up to ten nodes, that is all of them."""
 
-_NodeAct = Literal["owner", "connect", "answer", "unknown"]
-_NODE_ACTS: tuple[_NodeAct, ...] = ("connect", "answer", "unknown", "owner")
+_NodeAct = Literal["owner", "connect", "carry", "answer", "unknown"]
+_NODE_ACTS: tuple[_NodeAct, ...] = ("carry", "connect", "answer", "unknown", "owner")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,13 +69,15 @@ class _Way:
     nodes: dict[_NodeAct, frozenset[str]]
     people: tuple[Act, ...]
     delay_ends_ms: int
+    prefers_carrying: bool
 
     @property
     def cost(self) -> tuple[int, ...]:
-        off, silent, unknown, owners = (len(self.nodes[kind]) for kind in _NODE_ACTS)
+        carried, off, silent, unknown, owners = (len(self.nodes[kind]) for kind in _NODE_ACTS)
         is_impossible = any(len(act.names) < act.count for act in self.people)
         approvals = owners + sum(act.count for act in self.people)
-        return is_impossible, off, silent + unknown, approvals, owners, self.delay_ends_ms
+        trips = 0 if self.prefers_carrying else carried
+        return is_impossible, trips, off, silent + unknown, approvals, owners, carried, self.delay_ends_ms
 
 
 def fewest_acts(
@@ -82,13 +86,15 @@ def fewest_acts(
     stances: Mapping[str, Stance],
     approvers: Sequence[str],
     off: Collection[str] = (),
+    air_gap: AirGap | None = None,
 ) -> StillNeeded | None:
     """Return who must still act on a request, or whose refusal blocks it, or None if the verdicts show neither.
 
     `stances` has the verdict of each node that gave one, by name. `approvers` are the people whose last reply is an
     approval, the latest first. `off` names the nodes that are known to be unreachable.
     """
-    nodes = list(_willing(subject, roster, stances, off))
+    air_gapped, prefers_carrying = air_gap or ((), False)
+    nodes = list(_willing(subject, roster, stances, off, air_gapped))
     requester, wallet_id = roster.person_of(subject.client), subject.wallet.wallet_id
     people = {
         p.name: p.roles for p in roster.people if p != requester and roster.counts_in(p.identity, wallet_id)
@@ -98,6 +104,7 @@ def fewest_acts(
             {kind: frozenset(node.name for node in quorum if node.act == kind) for kind in _NODE_ACTS},
             _people_acts(quorum, people, approvers),
             max((node.delay_ends_ms for node in quorum), default=0),
+            prefers_carrying,
         )
         for quorum in _quorums(subject, nodes)
         if _is_accepted(quorum)
@@ -132,7 +139,11 @@ def _blocked(
 
 
 def _willing(
-    subject: Subject, roster: Roster, stances: Mapping[str, Stance], off: Collection[str]
+    subject: Subject,
+    roster: Roster,
+    stances: Mapping[str, Stance],
+    off: Collection[str],
+    air_gapped: Collection[int] = (),
 ) -> Iterator[_Node]:
     """Yield the nodes of the request's spend path that have not refused it."""
     for index in sorted(subject.route.nodes):
@@ -143,7 +154,9 @@ def _willing(
         if stance is not None and stance.decision is Decision.REFUSE:
             continue
         seat = Seat(entry.role, b"" if stance is None else stance.policy_digest)
-        if entry.name in off:
+        if index in air_gapped:
+            yield _Node(entry.name, index, seat, "carry")
+        elif entry.name in off:
             yield _Node(entry.name, index, seat, "connect")
         elif stance is None or awaits_chain(stance.codes) or UNPROVEN in stance.codes:
             yield _Node(entry.name, index, seat, "answer")

@@ -17,10 +17,11 @@ class Act(Struct, frozen=True, omit_defaults=True):
 
     People `approve`. Of a node, the `owner` approves, or it must `connect` or `answer`; it is `unknown` if it does not
     say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
+    To an air-gapped signer, somebody must `carry` the request.
     If every quorum needs a node that has refused, its owner must `reconsider`, or its policy has `refused`.
     """
 
-    kind: Literal["approve", "owner", "connect", "answer", "unknown", "reconsider", "refused"]
+    kind: Literal["approve", "owner", "connect", "carry", "answer", "unknown", "reconsider", "refused"]
     count: int
     names: tuple[str, ...]
     role: str = ""
@@ -70,6 +71,8 @@ def sentence(act: Act) -> str:
         return f"the owner{'s' * (act.count > 1)} of {who} must approve"
     if act.kind == "unknown":
         return f"it is unknown what {who} wait{'s' * (act.count == 1)} for"
+    if act.kind == "carry":
+        return f"the air-gapped signer{'s' * (act.count > 1)} {who} must sign"
     if act.kind == "connect":
         return f"{who} must take part, but cannot be reached"
     if not act.need:

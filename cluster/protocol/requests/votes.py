@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
+from cluster.protocol.messages.tails import AirGap
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
 from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
@@ -26,6 +27,8 @@ class Votes:
 
     _verdicts: dict[str, Verdict] = field(default_factory=dict)
     _replies: dict[str, ApproverReply] = field(default_factory=dict)
+    air_gap: AirGap | None = None
+    """What a coordinator claims about the air-gapped signers."""
 
     def verdicts(self, wall_ms: int) -> dict[str, Verdict]:
         """Return each node's verdict by name, leaving out approvals that have expired."""

@@ -23,6 +23,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
 )
 from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.requests.subject import Subject
@@ -104,10 +105,8 @@ class SigningHandler:
                 self._people.receive(message, word, turn)
             case CloseRelay():
                 receive_close(message, self.tickets, self.verdicts, turn)
-            case Activity(entries=entries):
-                # A node is sent one request at a time, and each costs many signature checks.
-                for entry in entries[:1]:
-                    self.receive_votes(entry, turn)
+            case Activity():
+                self._activity(message.body, turn)
             case Busy() | Gone():
                 pass
             case _:
@@ -119,6 +118,13 @@ class SigningHandler:
         self.orders.order(message, order, turn)
         if ticket is not None and ticket.signed and not was_signed:
             self.verdicts.warn_of_repeats(ticket.subject, turn)
+
+    def _activity(self, activity: Activity, turn: Turn) -> None:
+        # A node is sent one request at a time, and each costs many signature checks.
+        for entry in activity.entries[:1]:
+            self.receive_votes(entry, turn)
+            if (ticket := self.tickets.whole.get(entry.request_id)) is not None:
+                ticket.votes.air_gap = VOTES_AIR_GAP.get(activity)
 
     def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
         """Keep the other nodes' verdicts on a request, and apply them if the policy waits for any of these nodes."""

@@ -40,9 +40,11 @@ function whoActs(app, one) {
   const { answers, request } = one, still = stillOf(answers), lines = stillLines(answers);
   const off = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "unreachable").map((said) => said.node);
   if (lines) {
-    const lacking = (still ? deviceActs(still) : []).filter((act) => act.kind !== "connect" && act.names.filter((name) => !off.includes(name)).length < act.count);
+    const lacking = (still ? deviceActs(still) : []).filter((act) => !["connect", "carry"].includes(act.kind) && act.names.filter((name) => !off.includes(name)).length < act.count);
     const away = off.filter((name) => name !== app.state.name && lacking.some((act) => act.names.includes(name)));
-    return [...lines, switchOn(away), one.deadlineMs > Date.now() && t("still.until", { time: moment(one.deadlineMs) })];
+    const isCarried = request && still?.acts.some((act) => act.kind === "carry");
+    const carrying = isCarried ? [t("still.carry.how", { id: request.id.slice(0, 8) }), awaitedRoles(request)] : [];
+    return [...lines, ...carrying, switchOn(away), one.deadlineMs > Date.now() && t("still.until", { time: moment(one.deadlineMs) })];
   }
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
   const people = missing.filter((name) => answers.people.includes(name));

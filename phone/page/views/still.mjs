@@ -2,7 +2,7 @@
 import { t } from "../text.mjs";
 import { moment, names, oneOf, quoted, visible, withoutCommands } from "../words.mjs";
 
-const KINDS = ["approve", "owner", "connect", "answer"];
+const KINDS = ["approve", "owner", "connect", "carry", "answer"];
 
 // Return `still`, unless it is absent or a device does not say what it waits for.
 export const stillOf = (answers) => (answers?.still?.acts.every((act) => KINDS.includes(act.kind)) ? answers.still : undefined);
