@@ -61,6 +61,7 @@ drills: {a_day: 10}
 change:              # tightening is immediate; loosening also needs the phone's owner, and waits a day
   nodes: [phone]
   cooldown: 24h
+  cancel: [any-node]
 
 # Test cases. Run them with `assent policy test configs/home.yaml`.
 tests:

@@ -1,4 +1,4 @@
-# Personal 2-of-3: the offline laptop. It signs only what its owner has reviewed on its own screen.
+# Personal 2-of-3: the offline laptop, air-gapped or usually off. It signs only what its owner approves on its screen.
 
 schema: 1
 name: offline
@@ -17,8 +17,7 @@ baseline:
 limits:
   amount: {sent: unlimited}
   fee: {max: 100_000sat, min_rate: 0.1sat/vB, max_rate: 100sat/vB, max_share: 2%}
-  velocity:
-    - {window: 7d, count: 20}
+  velocity: unlimited            # an air-gapped signer has no clock; home, which must sign too, keeps the budgets
 
 tiers:
   - name: known-places
@@ -36,7 +35,7 @@ tiers:
 
 rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds can go there even while frozen
 
-change: {nodes: [home], cooldown: 48h}
+change: {nodes: [home], cooldown: 48h, cancel: [any-node]}
 
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: offline}

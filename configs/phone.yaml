@@ -54,7 +54,7 @@ rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds 
 #     friend: KEY
 #   need: 2          # more than half
 
-change: {nodes: [home], cooldown: 24h}
+change: {nodes: [home], cooldown: 24h, cancel: [any-node]}
 
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: phone}

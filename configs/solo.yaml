@@ -56,7 +56,8 @@ tiers:
 #   fee: 5_000_000sat
 #   then: {ask: {match: true}}
 
-change: {cooldown: 48h}          # a looser policy waits for two days, in which it can be cancelled
+# A looser policy waits for two days, in which you can cancel it on any of your devices.
+change: {cooldown: 48h, cancel: [any-node]}
 
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: home}

@@ -18,6 +18,7 @@ from assent.node import Node
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.set_ups import every_ready_text, ready_policy
+from cluster.features.pairing.protocol.tiers import tiers_in, with_tiers
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import NodeEntry, Roster
@@ -82,7 +83,7 @@ def _candidates(peer: NodeEntry, roster: Roster, own: Profile) -> Iterator[Profi
     yield own
     yield replace(own, name=peer.name)
     rescue = own.rescue.to.words[0] if own.rescue is not None else ""
-    for _, text in every_ready_text(built_in_policy_texts()):
+    for _, text in every_ready_text(with_tiers(built_in_policy_texts(), tiers_in(own))):
         for address in dict.fromkeys((rescue, "")):
             # The rescue destination may be a list's name, which no ready policy has.
             with suppress(ValueError, ClusterError):

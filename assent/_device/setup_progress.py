@@ -10,6 +10,7 @@ from cluster.errors import StateError
 from cluster.features.pairing.protocol.pairing_server import PairingServerRecord
 from cluster.features.pairing.protocol.planning import RequestedWallet
 from cluster.features.pairing.protocol.progress import PROGRESS_VERSION, Progress
+from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.messages.codec import decode, encode
@@ -40,9 +41,9 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     kept: PairingServerRecord | None = None
     offline: tuple[str, ...] = ()
 
-    def wish(self, rescue: str) -> RequestedWallet:
-        """Return the wallet settings given to `assent start`, with the rescue address, which is stored apart."""
-        return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline, rescue)
+    def wish(self, rescue: str, tiers: Tiers | None = None) -> RequestedWallet:
+        """Return the wallet settings given to `assent start`, with the two that are stored apart."""
+        return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline, rescue, tiers)
 
     @property
     def all_know(self) -> bool:

@@ -25,7 +25,8 @@ __all__ = ["start"]
     "--set-up",
     type=click.Choice(list(SET_UPS)),
     help=(
-        "Who owns the devices: one person (solo), a couple, a company or a shop. This selects each "
+        "Who owns the devices: one person (solo), one person whose largest payments need an air-gapped signer "
+        "(tiers), a couple, a company or a shop. This selects each "
         f"device's built-in policy (default: {ONE_OWNER})."
     ),
 )
@@ -77,6 +78,18 @@ __all__ = ["start"]
     metavar="NAME",
     help="Name of an air-gapped signer that will join. Can be repeated.",
 )
+@click.option(
+    "--small-up-to",
+    default="",
+    metavar="AMOUNT",
+    help="With --set-up tiers: the most that a computer signs without asking, such as 200000sat (default: ask).",
+)
+@click.option(
+    "--offline-above",
+    default="",
+    metavar="AMOUNT",
+    help="With --set-up tiers: above this the air-gapped signer must sign, such as 0.1btc (default: ask).",
+)
 @phone_options
 @click.option(
     "--kdf-memory",
@@ -98,6 +111,8 @@ def start(
     listen: str,
     bind: str,
     offline: tuple[str, ...],
+    small_up_to: str,
+    offline_above: str,
     phones: PhoneOptions,
     kdf_memory: int | None,
 ) -> None:
@@ -115,14 +130,15 @@ def start(
     \b
     Examples:
       assent start
-      assent start --network signet --devices 3 --threshold 2
+      assent start --set-up tiers --phone --network signet
       assent start --set-up couple --phone
       assent start --network mainnet --rescue-to bc1q...
     """
     network, owner = call.network or "regtest", TerminalOwner(call)
     options = WalletOptions(
-        set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline, rescue_to
-    )
+        set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline, rescue_to,
+        small_up_to, offline_above,
+    )  # fmt: skip
     options.check(network)  # before the phone options, which may prompt
     coordinator = setup_datadir(call.datadir, network).beside("coordinator")
     gateway = phones.choose(call.output, network, stored_gateway(coordinator))

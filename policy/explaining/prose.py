@@ -19,7 +19,7 @@ from policy.explaining.prose_words import (
     velocity_words,
 )
 from policy.profile.actions import Action, Ask
-from policy.profile.profile import ChangeRule, Clause, Deny, Profile, Tier
+from policy.profile.profile import ANY_NODE, ChangeRule, Clause, Deny, Profile, Tier
 from policy.profile.setting import SETTINGS
 from policy.profile.values import INVOICES, Destinations
 from policy.profile.windows import Zone
@@ -310,7 +310,9 @@ def _change(profile: Profile) -> list[Sentence]:
     who = [f"the owner of the node with role {role}" for role in rule.nodes]
     who += [people_words(rule.people)] if rule.people.groups else []
     agree = f"{listed(who)} must agree, and then" if who else "the owner alone proposes it, and"
-    cancel = f" Anyone with role {listed(rule.cancel, 'or')} may cancel it." if rule.cancel else ""
+    roles = [role for role in rule.cancel if role != ANY_NODE]
+    cancel = " The owner of any node may cancel it." * (ANY_NODE in rule.cancel)
+    cancel += f" Anyone with role {listed(roles, 'or')} may cancel it." if roles else ""
     text = (
         f"To loosen anything, {agree} {duration(rule.cooldown_ms)} must pass; every node is notified.{cancel}"
     )

@@ -153,7 +153,8 @@ _CHANGE = (
     ("`cooldown`", "the delay after they agree; 24h if the profile has no `change`"),
     (
         "`cancel`",
-        "roles that may cancel the change, besides those who must agree and this node's owner",
+        "roles that may cancel the change, besides those who must agree and this node's owner; "
+        "`any-node` stands for all nodes, also later ones",
     ),
     (
         "`or_after`",

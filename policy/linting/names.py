@@ -9,7 +9,7 @@ from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Names, Remark
 from policy.linting.rules import rules_in
 from policy.profile.actions import Ask
-from policy.profile.profile import Profile
+from policy.profile.profile import ANY_NODE, Profile
 from policy.profile.values import CoinSet, Destinations, People, Words
 
 
@@ -173,7 +173,7 @@ def _change(profile: Profile, roster: Names) -> Iterator[Remark]:
                 _choose(roster.nodes, "roles"),
             )  # fmt: skip
     for role in rule.cancel:
-        if role not in roster.people:
+        if role not in {*roster.people, *roster.nodes, ANY_NODE}:
             yield Remark.warning(
                 rule.line,
                 "change.cancel",

@@ -27,6 +27,9 @@ _BALANCE_KEYS = frozenset({"balance_share_up_to", "balance_share_above", "keeps"
 SCHEMA = 1
 """The version of the policy language, which every profile must declare."""
 
+ANY_NODE = "any-node"
+"""In `change.cancel`, stands for the role of every node, also of one that joins later."""
+
 DEFAULT_COOLDOWN_MS = 24 * 3_600_000
 """The delay before a looser policy applies, if the active profile sets none."""
 

@@ -13,6 +13,7 @@ from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.renewal import Retirement, retirement_of
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.features.pairing.signer import starting_policy
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.judge.profiles import Texts
@@ -53,6 +54,16 @@ def choice_among(world: NodeWorld, peers: list, given: Texts | None = None, own_
 def test_a_spares_successor_gets_the_spares_policy_with_its_rescue_address(world):
     chosen = choice(world, drawer := ready(world, "drawer", "node2"))
     assert [policy.text for policy in chosen.policies] == [drawer] and not chosen.warnings
+
+
+def test_a_successor_keeps_the_three_tiers_with_their_amounts(world):
+    roster = world.board("node0").roster
+    for signer, kind in ((roster.nodes[1].role, "tiers"), (roster.nodes[2].role, "drawer")):
+        texts = with_tiers(built_in_policy_texts(), Tiers(50_000, 70_000, signer))
+        chosen = choice_among(world, [], own_text=ready_policy(texts["tiers"], "node0", roster, RESCUE))
+        assert [policy.text for policy in chosen.policies] == [
+            ready_policy(texts[kind], "node2", roster, RESCUE)
+        ]
 
 
 def test_of_texts_with_one_meaning_the_successor_gets_the_ready_one(world):

@@ -17,7 +17,7 @@ from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer
 
-PHONE = {"solo": "phone", "shop": "phone"}
+PHONE = {"solo": "phone", "tiers": "phone", "shop": "phone"}
 
 CELLS = [
     (set_up, lost, spare)
@@ -43,7 +43,7 @@ def bereft(set_up: str, lost: str, spare: str) -> BereftWorld:
 def test_the_other_devices_pay_a_new_address(set_up: str, lost: str, spare: str) -> None:
     world = bereft(set_up, lost, spare)
     view = world.request_everything()
-    if set_up == "couple" and lost != SPARE:
+    if (set_up, lost == SPARE) in {("couple", False), ("tiers", True)}:
         world.wait(3 * DAY_MS - HOUR_MS)
         with suppress(Waiting):  # no bundle is made before the time
             world.is_signed(view)
@@ -90,7 +90,7 @@ def test_a_lost_node_is_replaced_and_its_successor_pays_from_the_same_wallet(
 ) -> None:
     world = bereft(set_up, lost, spare)
     change = world.propose_node_successor(lost)
-    delay_ms = 14 * DAY_MS if set_up == "couple" and lost != SPARE else 2 * DAY_MS
+    delay_ms = (14 if set_up == "couple" and lost != SPARE else 3 if set_up == "tiers" else 2) * DAY_MS
     world.wait(delay_ms - HOUR_MS)
     assert not world.board(world.running[0]).linked(change)
     world.wait(2 * HOUR_MS)
@@ -107,7 +107,7 @@ def test_a_lost_node_is_replaced_and_its_successor_pays_from_the_same_wallet(
         world.stop(other)
     world.wallet = world.current(world.wallet)
     view = world.request_everything()
-    world.wait(3 * DAY_MS if set_up == "couple" and lost == SPARE else 0)
+    world.wait(3 * DAY_MS if (set_up, lost == SPARE) in {("couple", True), ("tiers", False)} else 0)
     assert world.is_signed(view) and any(record.kind == "signed" for record in world.seats["new-node"].disk)
 
 

@@ -21,7 +21,7 @@ from policy.verdict import Outcome
 BTC = 100_000_000
 
 ANYONE = "a stranger"
-SET_UPS = ("solo", "couple", "couple-spare", "company", "drawer")
+SET_UPS = ("solo", "tiers", "couple", "couple-spare", "company", "drawer")
 """What `assent start` gives the devices."""
 HOWTO = CONFIGS.parent / "docs" / "howto"
 NOTES = {

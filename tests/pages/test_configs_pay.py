@@ -81,6 +81,19 @@ def solo():
     assert world.pays(world.psbt(5_000))
 
 
+def tiers():
+    """Parts of a large payment soon need the signer too, while small payments go on."""
+    world = Shipped(home="tiers", phone="tiers", offline="drawer")
+    assert world.pays(world.psbt(10_000_000), "home", "phone")
+    assert world.pays(world.psbt(9_000_000), "home", "phone")
+    assert not world.pays(world.psbt(9_000_000), "home", "phone")
+    assert world.pays(world.psbt(3_000_000_000), "home", "offline")
+    assert world.pays(world.psbt(200_000))
+    world.advance(DAY_MS + HOUR_MS)
+    world.run(ms=10_000)
+    assert world.pays(world.psbt(10_000_000), "home", "phone")
+
+
 def drawer():
     world = Shipped(home="solo", phone="solo", offline="drawer")
     world.stop("phone")
@@ -173,6 +186,7 @@ CASES = {
     case.__name__.replace("_", "-"): case
     for case in (
         solo,
+        tiers,
         drawer,
         couple,
         couple_spare,

@@ -16,6 +16,7 @@ from cluster.features.pairing.protocol.participant import OwnIdentity, Participa
 from cluster.features.pairing.protocol.plan import client_name
 from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
 from cluster.features.pairing.protocol.set_ups import READY_NAMES, as_before
+from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_text
 from cluster.process.config import Config
 from cluster.protocol.keys.seed import Seed
@@ -68,6 +69,7 @@ def table(
     set_up: str = "solo",
     threshold: int = 2,
     rescue: str = "",
+    tiers: Tiers | None = None,
 ) -> PairingServer:
     network = host.me.part.network
     beside = (
@@ -78,7 +80,7 @@ def table(
     def make(parts, commitments, is_current=True):
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
         return make_plan(
-            RequestedWallet(set_up, "savings", threshold, (), rescue),
+            RequestedWallet(set_up, "savings", threshold, (), rescue, tiers),
             parts,
             beside,
             commitments,

@@ -10,6 +10,7 @@ from worlds.policed import PolicedWorld
 from cluster.features.pairing.protocol.plan import client_name
 from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
 from cluster.features.pairing.protocol.set_ups import TREASURER
+from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.roster.public_part import HOST_KEYS, PublicPart
 from cluster.protocol.roster.roster import ROSTER_VERSION, Roster
@@ -21,6 +22,7 @@ RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 
 NODES = {
     "solo": ("home", "phone", "spare"),
+    "tiers": ("home", "phone", "spare"),
     "couple": ("ann", "bob", "spare"),
     "company": ("home", "office", "branch", "audit", "spare"),
     "shop": ("home", "phone", "spare"),
@@ -53,7 +55,8 @@ class StartedWorld(PolicedWorld):
     ) -> None:
         self._joined = tuple(nodes or NODES[set_up])
         n = len(self._joined)
-        self.wish = RequestedWallet(set_up, "savings", threshold or n // 2 + 1, tuple(offline), rescue)
+        tiers = Tiers(signer=(offline or self._joined)[-1]) if set_up == "tiers" else None
+        self.wish = RequestedWallet(set_up, "savings", threshold or n // 2 + 1, tuple(offline), rescue, tiers)
         computers = [name for name in self._joined[1:] if name != "phone" and name not in offline]
         self.clients = ("client", *map(client_name, computers))
         people = dict.fromkeys(treasurers if set_up == "company" else (), (TREASURER,))

@@ -15,10 +15,11 @@ from cluster.features.pairing.protocol.pairing import Compare, Pairing
 from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
 from cluster.features.pairing.protocol.risks import plan_warnings, true_threshold
 from cluster.features.pairing.protocol.summary import built_in_policies, custom_policies, rescue_address
+from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Seed
 
-__all__ = ["Count", "Invite", "Owner", "PlanReview", "compare_codes"]
+__all__ = ["Count", "Invite", "Owner", "PlanReview", "TierAmount", "compare_codes"]
 
 
 class Count(Enum):
@@ -28,6 +29,13 @@ class Count(Enum):
     SIGNING_DEVICES = auto()
     THRESHOLD = auto()
     TREASURERS = auto()
+
+
+class TierAmount(Enum):
+    """The two amounts that separate the three tiers."""
+
+    SMALL = auto()
+    LARGER = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +67,7 @@ class PlanReview:
     warnings: tuple[str, ...]
     always_asking: tuple[str, ...] = ()
     """The phones and air-gapped signers, which sign nothing without their owner."""
+    tiers: Tiers | None = None
 
 
 class Owner(Protocol):
@@ -75,6 +84,12 @@ class Owner(Protocol):
 
     def count(self, what: Count, default: int, least: int, most: int) -> int:
         """Ask for a number from `least` to `most`."""
+
+    def threshold_or_tiers(self) -> int | None:
+        """Ask for the threshold of one person's three devices. Return None if they choose the three tiers instead."""
+
+    def tier_amount(self, which: TierAmount, default_sats: int, parse: Callable[[str], int]) -> int:
+        """Ask for an amount until `parse` raises no UsageError, and return its result."""
 
     def rescue_address(self, parse: Callable[[str], str]) -> str:
         """Ask for the rescue address until `parse` raises no UsageError, and return its result."""
@@ -135,6 +150,7 @@ def _review(comparison: Compare) -> PlanReview:
         rescue,
         plan_warnings(plan, built_in, time.time_ns() // 1_000_000),
         always_asking,
+        tiers_in(*plan.profiles) if TIERS in built_in.values() else None,
     )
 
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.rescue_address import load_rescue
+from assent._device.policies.tiers import load_tiers
 from assent._device.processes.processes import is_ready
 from assent._device.processes.program import program
 from assent._device.setup_progress import Invited, load_progress, store_progress
@@ -117,7 +118,8 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
         read_public_part(read_file(public_file(node.beside(role)))) for role in COMPANION_ROLES
     )
     wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
-    policies, wish = built_in_policy_texts(), invited.wish(load_rescue(node.beside("coordinator")))
+    coordinator = node.beside("coordinator")
+    policies, wish = built_in_policy_texts(), invited.wish(load_rescue(coordinator), load_tiers(coordinator))
 
     def make(parts: Sequence[PublicPart], commitments: Sequence[bytes], is_current: bool) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}

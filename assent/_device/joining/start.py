@@ -17,9 +17,11 @@ from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.server import server_process
+from assent._device.joining.tiers import choose_tiers
 from assent._device.phone.link import link_of
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
+from assent._device.policies.tiers import check_signer, load_tiers, parse_larger, parse_small, store_tiers
 from assent._device.setup_progress import (
     PROGRESS_VERSION,
     Invited,
@@ -35,7 +37,13 @@ from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.pairing import MAX_NAME, check_network
 from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
-from cluster.features.pairing.protocol.planning import COMPANY, LEAST_TREASURERS, PairingSetup
+from cluster.features.pairing.protocol.planning import (
+    COMPANY,
+    LEAST_TREASURERS,
+    PairingSetup,
+    RequestedWallet,
+)
+from cluster.features.pairing.protocol.tiers import DEVICES, THRESHOLD, TIERS, Tiers
 from cluster.io.state_store.config import is_loopback
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion
@@ -71,6 +79,8 @@ class WalletOptions:
     bind: str = ""
     offline: tuple[str, ...] = ()
     rescue_to: str = ""
+    small_up_to: str = ""
+    offline_above: str = ""
 
     def check(self, network: str) -> None:
         """Raise UsageError or ConfigError if the network or an option is invalid."""
@@ -87,6 +97,26 @@ class WalletOptions:
             check_endpoint(self.bind, listen=True)
         if self.treasurers and self.set_up != COMPANY:
             raise UsageError(f"--treasurers requires --set-up {COMPANY}")
+        if self.set_up == TIERS:
+            self.check_tiers()
+        elif self.small_up_to or self.offline_above:
+            raise UsageError(f"--small-up-to and --offline-above require --set-up {TIERS}")
+
+    def check_tiers(self) -> None:
+        """Raise UsageError unless the options suit the three tiers."""
+        if self.devices not in {0, DEVICES} or self.threshold not in {0, THRESHOLD} or len(self.offline) > 1:
+            raise UsageError(
+                f"the three tiers are a 2-of-3 with one air-gapped signer; for other numbers, use --set-up {ONE_OWNER}",
+                code="conflicting-options",
+            )
+        for name in self.offline:
+            check_signer(name)
+        if self.offline_above:
+            larger_sats = parse_larger(self.offline_above)
+            if self.small_up_to:
+                parse_small(self.small_up_to, larger_sats=larger_sats)
+        elif self.small_up_to:
+            parse_small(self.small_up_to)
 
 
 def start_wallet(
@@ -114,22 +144,26 @@ def start_wallet(
         invited = earlier = load_progress(coordinator, "coordinator", Invited)
         if invited is None or (invited.kept is None and options != WalletOptions()):
             invited = _new_invitation(options, invited, owner)
-        rescue = _rescue_address(options, coordinator, owner, is_resumed=earlier is not None)
+        tiers = _tiers(options, invited, name, load_tiers(coordinator) if earlier else None, owner)
+        wish = invited.wish(
+            _rescue_address(options, coordinator, owner, is_resumed=earlier is not None), tiers
+        )
         device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
         invited, progress = _reconcile(invited, progress, device)
-        _store_request(coordinator, invited, rescue)
+        _store_request(coordinator, invited, wish)
         progress = back_up_seed(device, progress, owner)
         gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
         _make_other_parties(device, invited, is_approved=progress.agreed is not None)
         if gateway is not None:
             device.let_phones_in(gateway)
-        plan = _pair(device, invited, rescue, progress, owner, report)
+        plan = _pair(device, invited, wish, progress, owner, report)
         if is_onion(Invitation.read(invited.invitation).endpoint):
             device.moved(local_endpoint(invited), plan, "client")  # reach the local coordinator without Tor
         wallet = finish_wallet(device, plan, report, proposes=True)
         delete_progress(datadir, "node")
         delete_progress(coordinator, "coordinator")
         delete_rescue(coordinator)
+        store_tiers(coordinator, None)
     return dataclasses.replace(wallet, set_up=invited.set_up)
 
 
@@ -146,9 +180,31 @@ def _rescue_address(options: WalletOptions, coordinator: DataDir, owner: Owner, 
     return owner.rescue_address(lambda typed: parse_rescue(typed, network))
 
 
-def _store_request(coordinator: DataDir, invited: Invited, rescue: str) -> None:
-    """Store what the pairing server must plan. Raise UsageError if `rescue` contradicts an approved plan."""
-    if invited.kept is not None and rescue != load_rescue(coordinator):
+def _tiers(
+    options: WalletOptions, invited: Invited, me: str, earlier: Tiers | None, owner: Owner
+) -> Tiers | None:
+    """Return the tiers of a set-up that has them. Raise UsageError if the options contradict an approved plan."""
+    tiers = None
+    if invited.set_up == TIERS:
+        if me in invited.offline:
+            raise UsageError(
+                f"this device and the air-gapped signer are both called {me}; name the signer with --offline",
+                code="invalid-name",
+            )
+        tiers = choose_tiers(options.small_up_to, options.offline_above, invited.offline[0], earlier, owner)
+    is_changed = (options.set_up == TIERS) if tiers is None else earlier not in {None, tiers}
+    if invited.kept is not None and is_changed:
+        raise UsageError(
+            "this wallet is already approved with other tiers or none; finish it without --set-up and the amounts, "
+            "or start again in a new --datadir",
+            code="conflicting-options",
+        )
+    return tiers
+
+
+def _store_request(coordinator: DataDir, invited: Invited, wish: RequestedWallet) -> None:
+    """Store what the pairing server must plan. Raise UsageError if the rescue address contradicts an approved plan."""
+    if invited.kept is not None and wish.rescue != load_rescue(coordinator):
         raise UsageError(
             "this wallet is already approved with another rescue address or none; finish it without --rescue-to, "
             "or start again in a new --datadir",
@@ -156,7 +212,8 @@ def _store_request(coordinator: DataDir, invited: Invited, rescue: str) -> None:
         )
     if not coordinator.path.exists():
         coordinator.create()
-    store_rescue(coordinator, rescue)
+    store_rescue(coordinator, wish.rescue)
+    store_tiers(coordinator, wish.tiers)
     store_progress(coordinator, "coordinator", invited)
 
 
@@ -166,7 +223,13 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
     Settings missing from `options` are taken from `earlier` (an interrupted run), or else the owner is
     prompted.
     """
+    options = options if earlier or options.set_up else _offer_tiers(options, owner)
     set_up = options.set_up or (earlier.set_up if earlier else ONE_OWNER)
+    offline = options.offline or (earlier.offline if earlier else ())
+    if set_up == TIERS:
+        offline = offline or (Tiers().signer,)
+        dataclasses.replace(options, offline=offline).check_tiers()
+        options = dataclasses.replace(options, devices=DEVICES, threshold=THRESHOLD)
     nodes, threshold, treasurers = _counts(options, earlier, owner, is_company=set_up == COMPANY)
     where = options.listen or (
         Invitation.read(earlier.invitation).where
@@ -184,8 +247,19 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
         people=treasurers,
         ends_at_ms=_now_ms() + INVITATION_LIFE_MS,
         host=bytes(32),
-        offline=options.offline or (earlier.offline if earlier else ()),
+        offline=offline,
     )
+
+
+def _offer_tiers(options: WalletOptions, owner: Owner) -> WalletOptions:
+    """Offer the tiers as an answer to the question about the threshold, so that scripts meet no new question."""
+    options = dataclasses.replace(
+        options, devices=options.devices or owner.count(Count.DEVICES, 3, 2, MAX_DEVICES)
+    )
+    if options.threshold or options.devices != DEVICES or len(options.offline) > 1:
+        return options
+    threshold = owner.threshold_or_tiers()
+    return dataclasses.replace(options, threshold=threshold or THRESHOLD, set_up="" if threshold else TIERS)
 
 
 def _counts(
@@ -256,13 +330,11 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
 
 
 def _pair(
-    device: Device, invited: Invited, rescue: str, progress: Progress, owner: Owner, report: Report
+    device: Device, invited: Invited, wish: RequestedWallet, progress: Progress, owner: Owner, report: Report
 ) -> CheckedPlan:
     """Run the pairing server and pair this device, until every device has stored the approved plan. Return the plan."""
     own_parties = tuple(map(device.part, COMPANION_ROLES))
-    setup = PairingSetup(
-        invited.wish(rescue), invited.nodes, invited.people, own_parties, built_in_policy_texts()
-    )
+    setup = PairingSetup(wish, invited.nodes, invited.people, own_parties, built_in_policy_texts())
     pairing = begin_pairing(device, progress, setup)
     if invited.all_know:
         assert (

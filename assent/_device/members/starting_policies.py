@@ -25,6 +25,7 @@ from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.protocol.set_ups import SPARE, as_before, every_ready_text, ready_policy
+from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in, with_tiers
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.board import Board
@@ -43,6 +44,7 @@ _ByWallet = dict[bytes, StartingPolicy]
 _FOR_NEWCOMERS = {
     "solo": "solo",
     SPARE: "solo",
+    TIERS: TIERS,
     "couple": "couple-spare",
     "couple-spare": "couple-spare",
     "company": "company",
@@ -270,7 +272,7 @@ class PolicySource:
 
     def _ready(self, name: str) -> Iterator[tuple[str, str]]:
         """Yield the name and text of each ready policy that a node called `name` may have been given."""
-        profiles = every_ready_text(built_in_policy_texts())
+        profiles = every_ready_text(with_tiers(built_in_policy_texts(), self._tiers))
         rosters, rescues = (self._board.history.first, self._board.roster), (self._rescue, "")
         for (kind, text), roster, rescue in product(profiles, rosters, rescues):
             with suppress(ValueError):  # the rescue destination may be a list's name
@@ -285,14 +287,16 @@ class PolicySource:
         kind = self._own_kind
         if (self._is_air_gapped and kind != "couple-spare") or (is_spare and kind == "solo"):  # as at set-up
             kind = SPARE
+        if kind == TIERS and self._tiers and predecessor and predecessor.role == self._tiers.signer:
+            kind = SPARE
         if kind is None:
             copies = (starting_policy(_texts(own, name), self._network, own.wallet_id) for own in self._own)
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
         # Until this node has upgraded its policy, some member may be unable to read today's.
-        profiles = built_in_policy_texts()
-        profiles = profiles if has_new_keys(profile_in(self._own[0])) else as_before(profiles)
+        profiles, own = with_tiers(built_in_policy_texts(), self._tiers), profile_in(self._own[0])
+        profiles = profiles if has_new_keys(own) or self._tiers or kind == SPARE else as_before(profiles)
         text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
 
@@ -301,6 +305,10 @@ class PolicySource:
         """The ready policy for a further node, if this node has a ready one."""
         me = self._board.history.nodes.get(self._board.me)
         return _FOR_NEWCOMERS.get(self._kind_at(me) or "") if me and len(self._own) == 1 else None
+
+    @cached_property
+    def _tiers(self) -> Tiers | None:
+        return tiers_in(*map(profile_in, self._own[:1]))
 
     @cached_property
     def _rescue(self) -> str:

@@ -22,7 +22,6 @@ from cluster.features.pairing.protocol.approval_table import Approvers, Row, Sco
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.pairing import Compare
-from cluster.features.pairing.protocol.plan import ONE_OWNER
 from cluster.features.pairing.protocol.summary import policy_words
 from cluster.io.settings.files import profile_of_texts
 from cluster.process.gateway_config import host_of
@@ -55,6 +54,10 @@ _BUDGET_PARTS = "Each device signs without asking until it has used up its own f
 _HALF_A_BUDGET = (
     "Here that is half, so while one device always asks or is off, as a spare is, only half of each budget is "
     "paid without approval."
+)
+_TIERS = (
+    "The limits per day count the payments of all rows. If {signer} is lost, the other two still pay any amount, "
+    "after the wait. A rescue needs any two devices, and no wait."
 )
 _RESCUE = (
     "A rescue sends ALL coins to this address, which the first device chose. Compare every character with the "
@@ -116,7 +119,11 @@ def _invite_notes(invite: Invite) -> list[str]:
 
 
 def _validity(invite: Invite) -> str:
-    return remaining(max(1, invite.valid_ms)).removeprefix("about ")
+    return _length(max(1, invite.valid_ms))
+
+
+def _length(ms: int) -> str:
+    return remaining(ms).removeprefix("about ")
 
 
 def custom_policy_lines(texts: Texts, *, verbose: bool = False) -> list[str]:
@@ -158,7 +165,9 @@ def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
     heading = (
         f"Wallet {charter.name} on {charter.network}: {charter.t} of {charter.n} devices must sign ({names})."
     )
-    lines = [*_wrap(heading), *_wrap(review.true_threshold), "", *table_lines(review.table), ""]
+    # Without the signer, the two other nodes sign every payment, so a node's half of each budget is all there is.
+    table = table_lines(review.table, parts=2 if review.tiers else 1)
+    lines = [*_wrap(heading), *_wrap(review.true_threshold), "", *table, ""]
     for note in _notes(review):
         lines += _wrap(note)
     if verbose:
@@ -183,7 +192,9 @@ def _notes(review: PlanReview) -> list[str]:
     if review.always_asking:
         names = ", ".join(review.always_asking)
         notes.append(f"A phone or an air-gapped signer asks its owner about every payment: {names}.")
-    if any(scope.budgets for scope in scopes):
+    if review.tiers is not None:
+        notes.append(_TIERS.format(signer=review.tiers.signer))
+    elif any(scope.budgets for scope in scopes):
         notes.append(_BUDGET_PARTS)
         if (plan.charter.t, plan.charter.n) == (2, 3):
             notes[-1] += f" {_HALF_A_BUDGET}"
@@ -203,20 +214,24 @@ def _notes(review: PlanReview) -> list[str]:
     notes.append(f"Payments are requested by {client.name}, through {coordinator.endpoint}.")
     if others := ", ".join(other.name for other in plan.roster.clients[1:]):
         notes.append(f"These may request them too, in case that device is lost: {others}.")
-    if plan.plan.set_up == ONE_OWNER:
+    if plan.has_one_owner:
         notes.append("This set-up assumes that all devices are one person's.")
     return notes
 
 
-def table_lines(rows: Sequence[Row]) -> list[str]:
-    """Return the table of who must approve which payments, as lines of at most `WIDTH` columns."""
+def table_lines(rows: Sequence[Row], parts: int = 1) -> list[str]:
+    """Return the table of who must approve which payments, in `WIDTH` columns. Budgets are divided by `parts`."""
     lines = _row_lines([[heading] for heading in _HEADINGS])
     for row in rows:
         lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
         who = ", or ".join(map(_approvers, row.alternatives)) or "always refused"
-        if row.wait is not None:
+        if row.wait is not None and len(row.wait.roles) == 1:
+            who += (
+                f"; one must be {row.wait.roles[0]}, or else the payment waits {_length(row.wait.delay_ms)}"
+            )
+        elif row.wait is not None:
             who += f"; without {' or '.join(row.wait.roles)}, only after {duration(row.wait.delay_ms)}"
-        lines += _row_lines([_limits(row.scope), _payees(row.scope), [who]])
+        lines += _row_lines([_limits(row.scope, parts), _payees(row.scope), [who]])
     return lines
 
 
@@ -231,12 +246,14 @@ def _row_lines(cells: Sequence[Sequence[str]]) -> list[str]:
     ]
 
 
-def _limits(scope: Scope) -> list[str]:
+def _limits(scope: Scope, parts: int) -> list[str]:
     limits = ["any amount" if scope.max_sats is None else f"{btc_and_sat(scope.max_sats)} each"]
     for budget in scope.budgets:
         if budget.sum_sats is not None:
             whose = "" if budget.per is None else f" and {budget.per.value}"
-            limits.append(f"{btc_and_sat(budget.sum_sats)} per {budget.window}{whose}")
+            limits.append(f"{btc_and_sat(budget.sum_sats // parts)} per {budget.window}{whose}")
+        if budget.count is not None:
+            limits.append(f"{budget.count // parts} payments per {budget.window}")
     return limits
 
 

@@ -8,15 +8,17 @@ from collections.abc import Callable, Sequence
 
 import click
 
-from assent._device.joining.owner import Count, Invite, PlanReview
+from assent._device.joining.owner import Count, Invite, PlanReview, TierAmount
 from assent._device.policies.rescue_address import NO_RESCUE
 from assent.cli.call import Call
 from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.output import Output, words_table
 from assent.cli.seed_phrase import CLEAR
+from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import UsageError
+from cluster.features.pairing.protocol.tiers import DEVICES, THRESHOLD, TIERS
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Seed
 from cluster.signer.judge.profiles import Texts
@@ -28,6 +30,13 @@ _COUNT_PROMPTS = {
     Count.SIGNING_DEVICES: "How many devices hold a key share",
     Count.THRESHOLD: "How many of them must agree to a payment",
     Count.TREASURERS: "How many treasurers, each with their own device",
+}
+_TIER_PROMPTS = {
+    TierAmount.SMALL: ("A small payment needs only a tap on the phone.", "Small payments go up to"),
+    TierAmount.LARGER: (
+        "A larger one needs your approval on two devices.",
+        "The air-gapped signer must sign above",
+    ),
 }
 
 
@@ -67,6 +76,31 @@ class TerminalOwner:
             _COUNT_PROMPTS[what], default=default, type=click.IntRange(least, most), err=True
         )
         return number
+
+    def threshold_or_tiers(self) -> int | None:
+        """Prompt for the threshold of three devices, and return None for the answer `tiers`."""
+        self._talk(
+            "\nWith the answer 2, any two devices can pay any amount. If one is air-gapped, you\n"
+            f"can answer `{TIERS}`. Two still sign, but the largest payments then need that one."
+        )
+        counts = click.IntRange(THRESHOLD, DEVICES)
+        threshold: int | None = click.prompt(
+            _COUNT_PROMPTS[Count.THRESHOLD],
+            default=str(THRESHOLD),
+            value_proc=lambda typed: None if typed.strip().lower() == TIERS else counts(typed),
+            err=True,
+        )
+        return threshold
+
+    def tier_amount(self, which: TierAmount, default_sats: int, parse: Callable[[str], int]) -> int:
+        """Prompt for one of the tiers' amounts until it is valid."""
+        meaning, question = _TIER_PROMPTS[which]
+        self._talk(f"\n{meaning}")
+        while True:
+            try:
+                return parse(_prompt(question, btc_and_sat(default_sats).partition(" (")[0]))
+            except UsageError as error:
+                self._talk(str(error), Level.WARNING)
 
     def rescue_address(self, parse: Callable[[str], str]) -> str:
         """Prompt for the rescue address until it is valid or skipped."""

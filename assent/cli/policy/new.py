@@ -7,11 +7,13 @@ from pathlib import Path
 import click
 
 from assent._device.policies.builtin import fill_in
+from assent._device.policies.tiers import check_signer, parse_larger, parse_small
 from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import PARTNERS
+from cluster.features.pairing.protocol.tiers import TIERS, Tiers, with_tiers
 from cluster.io.settings.files import SettingsError, profile_of_text
 from cluster.io.storage.files import write_private
 from policy.profile.wording import shown
@@ -44,12 +46,34 @@ __all__ = ["policy_new"]
     ),
 )
 @click.option(
+    "--small-up-to",
+    default="",
+    metavar="AMOUNT",
+    help="For tiers: the most that a computer signs without asking (default: 200000sat).",
+)
+@click.option(
+    "--offline-above",
+    default="",
+    metavar="AMOUNT",
+    help="For tiers: above this the air-gapped signer must sign (default: 0.1btc).",
+)
+@click.option(
+    "--offline", default="", metavar="NAME", help="For tiers: the air-gapped signer (default: offline)."
+)
+@click.option(
     "--out",
     type=click.Path(path_type=Path),
     help="File to write (default: NAME.yaml in the current directory).",
 )
 def policy_new(
-    call: Call, *, name: str, friends: tuple[str, ...], rescue: str, lists: tuple[str, ...], out: Path | None
+    call: Call,
+    *,
+    name: str,
+    friends: tuple[str, ...],
+    rescue: str,
+    lists: tuple[str, ...],
+    out: Path | None,
+    **tiers: str,
 ) -> None:
     """Create a policy file from a built-in policy, filled in with your own addresses.
 
@@ -68,7 +92,7 @@ def policy_new(
     for option in lists:
         list_name, _, address = option.partition("=")
         other_lists.setdefault(list_name, []).append(address)
-    template = known[name].read_text(encoding="utf-8")
+    template = _with_amounts(name, known[name].read_text(encoding="utf-8"), **tiers)
     text = fill_in(
         name,
         template,
@@ -94,3 +118,15 @@ def policy_new(
             Level.WARNING,
         )
     call.output.give({"file": str(target), "network": network}, str(target))
+
+
+def _with_amounts(name: str, template: str, *, small_up_to: str, offline_above: str, offline: str) -> str:
+    if not (small_up_to or offline_above or offline):
+        return template
+    if name != TIERS:
+        raise UsageError(f"--small-up-to, --offline-above and --offline are only for the policy {TIERS}")
+    usual = Tiers()
+    check_signer(offline or usual.signer)
+    larger_sats = parse_larger(offline_above) if offline_above else usual.larger_sats
+    small_sats = parse_small(small_up_to or f"{usual.small_sats}sat", larger_sats=larger_sats)
+    return with_tiers({TIERS: template}, Tiers(small_sats, larger_sats, offline or usual.signer))[TIERS]

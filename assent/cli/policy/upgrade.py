@@ -16,7 +16,7 @@ from assent.events import Level
 from assent.node import Node
 from cluster.errors import StateError, one_line
 from cluster.features.pairing.policy_upgrade import Choices
-from cluster.features.pairing.protocol.set_ups import SET_UPS
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_SET_UPS
 
 __all__ = ["policy_upgrade"]
 
@@ -34,7 +34,7 @@ __all__ = ["policy_upgrade"]
 )
 @click.option(
     "--set-up",
-    type=click.Choice(list(SET_UPS)),
+    type=click.Choice(list(EARLIER_SET_UPS)),
     help="The wallet's set-up, if this node's policy does not tell.",
 )
 @click.option("--spare", default="", metavar="NAME", help="The spare node, if the new policy depends on it.")

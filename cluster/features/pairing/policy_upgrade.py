@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
-from cluster.errors import UsageError
+from cluster.errors import ClusterError, UsageError
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
 from cluster.features.pairing.protocol.set_ups import (
     COMPANY,
-    SET_UPS,
     SPARE,
     TILL,
     TREASURER,
@@ -18,6 +18,8 @@ from cluster.features.pairing.protocol.set_ups import (
     node_policies,
     ready_policy,
 )
+from cluster.features.pairing.protocol.tiers import TIERS, tiers_in, with_tiers
+from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.policy_merge import Merge, differences, section_at, tiers_of
 from cluster.io.settings.policy_text import Section, inline, read_values, write_values
 from cluster.protocol.roster.roster import Roster
@@ -100,7 +102,7 @@ def upgrade_of(
         )
     if len({upgrade.set_up for upgrade in upgrades}) > 1:
         raise UsageError(
-            f"this node's policy does not tell the wallet's set-up; give --set-up, one of {', '.join(SET_UPS)}",
+            f"this node's policy does not tell the wallet's set-up; give --set-up, one of {', '.join(EARLIER_SET_UPS)}",
             code="set-up-needed",
         )
     if len(upgrades) > 1:
@@ -122,7 +124,9 @@ def possible_upgrades(
             f"--spare: there is no such node; choose one of {', '.join(names)}", code="unknown-node"
         )
     owner = _rules(text)
-    targets = list(_targets(node, roster, profiles, choices, _rescue_address(owner, choices)))
+    rescue = _rescue_address(owner, choices)
+    targets = list(_targets(node, roster, profiles, choices, rescue))
+    targets += [] if choices.set_up else _tiers_targets(text, node, roster, profiles, rescue)
     fitting = _fitting(owner, targets)
     named = [target for target in targets if choices.set_up and target.earlier == _role(node, choices)]
     by_text: dict[str, Upgrade] = {}
@@ -175,6 +179,18 @@ def _targets(
                 )
                 old = read_values(ready_policy(EARLIER_POLICIES[earlier], node, roster))
                 yield _Target(set_up, spare, earlier, old, read_values(previous), text)
+
+
+def _tiers_targets(
+    text: str, node: str, roster: Roster, profiles: Mapping[str, str], rescue: str
+) -> list[_Target]:
+    """Return the reading of a policy as the three tiers, if it has them. It has no earlier version to differ from."""
+    with suppress(ValueError, ClusterError):  # a policy with a base or payee files does not parse alone
+        if tiers := tiers_in(profile_of_text(text)):
+            ready = with_tiers(profiles, tiers)[TIERS]
+            old = read_values(ready_policy(ready, node, roster))
+            return [_Target(TIERS, tiers.signer, TIERS, old, old, ready_policy(ready, node, roster, rescue))]
+    return []
 
 
 def _fitting(owner: Section, targets: list[_Target]) -> list[_Target]:

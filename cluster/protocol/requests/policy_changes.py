@@ -17,7 +17,7 @@ from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists, payees_digest
-from policy.profile.profile import ChangeRule, Profile
+from policy.profile.profile import ANY_NODE, ChangeRule, Profile
 from policy.profile.wording import duration
 
 if TYPE_CHECKING:
@@ -98,6 +98,8 @@ def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
     """Return True if `who` may consent to (`yes`) or cancel a policy change. Anyone whose consent is needed may
     also cancel, as may the roles in `rule.cancel`.
     """
+    if not yes and ANY_NODE in rule.cancel and roster.node(who) is not None:
+        return True
     asked = set(rule.nodes) if roster.node(who) is not None else {role for role, _ in rule.people.groups}
     return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
 

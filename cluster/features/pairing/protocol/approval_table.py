@@ -78,14 +78,14 @@ def approval_table(
 ) -> tuple[Row, ...]:
     """Return a table of who must approve which payments for `threshold` nodes to sign.
 
-    Each tier that asks nobody gets a row, and the last row matches all remaining payments. A node with an unknown
+    Each tier that asks nobody or has a budget gets a row, and the last row has the rest. A node with an unknown
     policy (None) is assumed to sign everything. It might ignore spending budgets too, so the table then shows none.
     The nodes in `always_asking`, such as phones, ask their owner even where their policy does not.
     """
     has_budgets = all(policy is not None for policy in policies.values())
     tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
-    unattended = [tier for tier in tiers if tier.then.ask is None]
-    scopes = sorted({Scope(), *(_scope(tier, has_budgets) for tier in unattended)}, key=_narrowest_first)
+    shown = [tier for tier in tiers if tier.then.ask is None or _scope(tier, has_budgets).budgets]
+    scopes = sorted({Scope(), *(_scope(tier, has_budgets) for tier in shown)}, key=_narrowest_first)
     rows: list[Row] = []
     for index, scope in enumerate(scopes):
         demands = {

@@ -17,6 +17,7 @@ from msgspec import Meta, Struct
 
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
+from cluster.features.pairing.protocol.tiers import TIERS
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.public_part import PublicPart, entry_of, own_entry
@@ -44,7 +45,7 @@ PLAN_VERSION = 2
 """The version of new plans. In version 1, only the first device has a client."""
 
 ONE_OWNER = "solo"
-"""The set-up in which one person owns all devices. In other set-ups, each owner types the codes of two devices."""
+"""The default set-up, in which one person owns all devices."""
 
 LEAST_THRESHOLD = 2
 """The lowest threshold that pairing accepts, so that no single device can spend."""
@@ -91,9 +92,14 @@ class CheckedPlan:
         return digest(self.plan.charter)
 
     @property
+    def has_one_owner(self) -> bool:
+        """True if the set-up assumes that one person owns all devices."""
+        return self.plan.set_up in {ONE_OWNER, TIERS}
+
+    @property
     def asked(self) -> tuple[int, ...]:
         """The indexes of the devices whose codes the owner must type here: the next one, or two with several owners."""
-        count = 1 if self.plan.set_up == ONE_OWNER or len(self.seats) == 2 else 2
+        count = 1 if self.has_one_owner or len(self.seats) == 2 else 2
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -19,6 +20,7 @@ from cluster.features.pairing.protocol.set_ups import (
     node_policies,
     ready_policy,
 )
+from cluster.features.pairing.protocol.tiers import TIERS, Tiers, with_tiers
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.public_part import PublicPart, own_entry, roster_of
 from cluster.protocol.roster.roster import ROSTER_VERSION, Roster, RosterError
@@ -49,6 +51,7 @@ class RequestedWallet:
     """The names of the air-gapped signers."""
     rescue: str = ""
     """The rescue address, or "" for none."""
+    tiers: Tiers | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,14 +71,14 @@ class PairingSetup:
 
     def check(self, read: CheckedPlan) -> None:
         """Raise Misbehaviour unless the plan has the requested wallet, policies, coordinator and client."""
-        planned = RequestedWallet(
-            read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline, self.wish.rescue
+        planned = dataclasses.replace(
+            self.wish, set_up=read.plan.set_up, wallet=read.charter.name, threshold=read.charter.t
         )
         if (planned, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
             raise Misbehaviour(
                 "the plan is for a different wallet than this device requested", code="plan-other-wallet"
             )
-        # A server that only claims to have met an older device gains nothing, since those policies are stricter.
+        # A server that only claims to have met an older device gets no looser tiers; `policy upgrade` adds the rest.
         policies = (
             _policies(planned, node.name, read.roster, profiles)
             for profiles in (self.profiles, as_before(self.profiles))
@@ -130,6 +133,8 @@ def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
     """Return each node's policy text. Air-gapped nodes and the last to join (`latest`) may get a different policy."""
+    if wish.set_up == TIERS:
+        profiles = with_tiers(profiles, wish.tiers or Tiers())
     return node_policies(wish.set_up, roster, profiles, last=latest, offline=wish.offline, rescue=wish.rescue)
 
 

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from cluster.features.pairing.protocol.plan import CheckedPlan
 from cluster.features.pairing.protocol.set_ups import LEAST_TREASURERS, TREASURER
+from cluster.features.pairing.protocol.tiers import TIERS
 from cluster.protocol.wallets.parties import membership_of
 from policy.linting.losses import Party, single_losses
 
@@ -23,6 +24,7 @@ _NOTES = {
     "treasurers": " Treasurers hold no share, so they bind only honest nodes.",
     "spare": " One partner with the spare can take all.",
     "others": " One partner with the other devices can take all.",
+    TIERS: " The tiers bind only honest devices, so keep the seed phrases in different places.",
     "till": " The till is added later, and never counts.",
 }
 
@@ -62,6 +64,8 @@ def threshold_note(plan: CheckedPlan) -> str:
     t, n, set_up = plan.charter.t, plan.charter.n, plan.plan.set_up
     if plan.roster.people:
         return "treasurers"
+    if set_up == TIERS:
+        return TIERS
     if set_up == "couple" and t < n:
         return "spare" if n == 3 else "others"
     return "till" if set_up == "shop" and plan.plan.version > 1 else ""  # in version 1 the till holds a share

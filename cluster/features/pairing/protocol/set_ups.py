@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
 from cluster.features.pairing.protocol.previous_policies import PREVIOUS_POLICIES
+from cluster.features.pairing.protocol.tiers import POLICIES, TIERS
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from policy.quorum import MAX_ROLES
 
@@ -35,6 +36,7 @@ __all__ = [
 
 SET_UPS: Mapping[str, tuple[str, str]] = {
     "solo": ("solo", "drawer"),
+    TIERS: POLICIES,
     "couple": ("couple", "couple-spare"),
     "company": ("company", "company"),
     "shop": ("solo", "drawer"),

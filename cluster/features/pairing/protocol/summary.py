@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.features.pairing.protocol.plan import CheckedPlan
-from cluster.features.pairing.protocol.set_ups import built_in_name, shared_rescue
+from cluster.features.pairing.protocol.set_ups import SPARE, built_in_name, shared_rescue
+from cluster.features.pairing.protocol.tiers import DEVICES, THRESHOLD, TIERS, tiers_in, with_tiers
 from policy.explaining.prose import tier_words
 from policy.profile.profile import Profile
 
@@ -25,6 +26,7 @@ def policy_words(profile: Profile) -> tuple[str, ...]:
 
 def rescue_address(plan: CheckedPlan, built_in: Mapping[str, str]) -> str:
     """Return the rescue address that the built-in policies of all nodes share, or "" if there is none."""
+    built_in = with_tiers(built_in, tiers_in(*plan.profiles))
     return shared_rescue(plan.plan.set_up, plan.plan.policies, plan.roster, built_in)
 
 
@@ -33,11 +35,25 @@ def built_in_policies(plan: CheckedPlan, built_in: Mapping[str, str], rescue: st
 
     `rescue` is the address that the caller shows to the owner. A policy with any other rescue counts as custom.
     """
+    built_in = with_tiers(built_in, tiers_in(*plan.profiles))
     names = {
         node.name: built_in_name(plan.plan.set_up, node, text, plan.roster, built_in, rescue)
         for node, text in zip(plan.roster.nodes, plan.plan.policies, strict=True)
     }
+    if plan.plan.set_up == TIERS and not _has_tiers(plan, names):
+        return {}
     return {node: name for node, name in names.items() if name}
+
+
+def _has_tiers(plan: CheckedPlan, names: Mapping[str, str]) -> bool:
+    """Return True if both other nodes of a 2-of-3 wait for the signer.
+
+    Otherwise the first device could show tiers that only its own policy has.
+    """
+    tiers = tiers_in(*plan.profiles)
+    if tiers is None or (plan.charter.t, plan.charter.n) != (THRESHOLD, DEVICES):
+        return False
+    return names == dict.fromkeys(names, TIERS) | {tiers.signer: SPARE}
 
 
 def custom_policies(plan: CheckedPlan, built_in: Mapping[str, str], rescue: str = "") -> dict[str, str]:

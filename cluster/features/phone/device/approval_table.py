@@ -44,7 +44,7 @@ _LISTED = Place("a listed payee", b"\x51\x20" + b"\x4c" * 32)
 
 
 class Approval(Struct, frozen=True):
-    """What a device needs before it signs. If it needs nobody, it signs up to `budget_sats` in `window_ms` (or 0)."""
+    """What a device needs before it signs. It does so for `budget_sats` or `payments` in `window_ms`; 0 is no limit."""
 
     is_known: bool = True
     refuses: bool = False
@@ -53,6 +53,7 @@ class Approval(Struct, frozen=True):
     treasurers: int = 0
     budget_sats: int = 0
     window_ms: int = 0
+    payments: int = 0
 
 
 class Signers(Struct, frozen=True):
@@ -103,7 +104,8 @@ def _can_summarise(profile: Profile) -> bool:
         return False
     budgets = [clause.value for clause in clauses_of(profile) if isinstance(clause.value, Velocity)]
     return all(map(_is_plain_tier, profile.tiers)) and all(
-        isinstance(budget.window, Rolling) and not (budget.count or budget.per or budget.recipients)
+        isinstance(budget.window, Rolling)
+        and not ((budget.count and budget.sum_sats) or budget.per or budget.recipients)
         for budget in budgets
     )
 
@@ -187,15 +189,19 @@ class _Table:
         if tier is None:
             return Approval(refuses=True)
         asked, is_me = tier.then.ask, name == self._me  # a phone asks its owner about every payment
+        approval = Approval(owner=is_me)
         if asked is not None:
             treasurers = sum(count for _, count in asked.people.groups)
-            return Approval(owner=asked.owner or is_me, number=asked.match, treasurers=treasurers)
+            approval = Approval(owner=asked.owner or is_me, number=asked.match, treasurers=treasurers)
         budget = next((clause.value for clause in tier.clauses if isinstance(clause.value, Velocity)), None)
-        if is_me or budget is None or budget.sum_sats is None:
-            return Approval(owner=is_me)
+        if (is_me and asked is None) or budget is None or not (budget.sum_sats or budget.count):
+            return approval
         assert isinstance(budget.window, Rolling)  # see `_can_summarise`
-        part_sats = node_part(budget.sum_sats, self._members[name].profile, self._wallet)
-        return Approval(budget_sats=part_sats, window_ms=budget.window.length_ms)
+        profile = self._members[name].profile
+        sats, count = (
+            node_part(limit or 0, profile, self._wallet) for limit in (budget.sum_sats, budget.count)
+        )
+        return replace(approval, budget_sats=sats, payments=count, window_ms=budget.window.length_ms)
 
     def _easiest_quorum(self, approvals: Mapping[str, Approval], required: tuple[str, ...]) -> list[Approval]:
         """Return the approvals of the signers who need the fewest people, or none if there are no such signers."""

@@ -91,6 +91,7 @@ def test_release_13s_payees_amounts_and_rescue_are_kept(set_up, payees):
     assert (f"{BOB}   # landlord" in upgrade.text, upgrade.dropped) == (True, ())
     old, new = read_values(text), read_values(upgrade.text)
     assert new["change"].pop("payees", "") == ("suppliers" if set_up == "company" else "")
+    assert new["change"].pop("cancel", []) == (["any-node"] if set_up == "solo" else [])
     assert new["tiers"][0].pop("notify")
     for tier in new["tiers"]:
         assert tier["then"] != "approve" or tier["when"]["velocity"].pop("counts") == "unasked"
@@ -145,7 +146,7 @@ def test_stricter_edits_are_kept():
     assert values["limits"]["fee"] == read_values(READY["solo"])["limits"]["fee"] | {"max": "40_000sat"}
     when = tiers_of(values)["pocket-money"]["when"]
     assert (when["sent_up_to"], when["fee_rate_up_to"]) == ("50_000sat", "200sat/vB")
-    assert values["change"] == {"cooldown": "7d"}
+    assert values["change"] == {"cooldown": "7d", "cancel": ["any-node"]}
     assert deny in upgrade.text
 
 

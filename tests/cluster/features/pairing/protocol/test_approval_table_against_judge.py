@@ -110,7 +110,7 @@ def overclaims(wallet, table):
     nodes = tuple(wallet.policies)
     signs = cache(wallet.signs)
     owner_sets = [owners for size in range(len(nodes) + 1) for owners in combinations(nodes, size)]
-    for payee, sats, spent in product(SCRIPTS, amounts_around(wallet, table), ((), (LARGEST,))):
+    for payee, sats, spent in product(SCRIPTS, amounts_around(wallet, table), ((), (LARGEST,) * 10)):
         if payee == "own" and spent:
             continue  # an earlier payment to the wallet itself uses no budget beyond its fee
         row = row_for(table, payee, sats, has_budget=not spent)
@@ -170,7 +170,8 @@ def test_payments_without_approval_stay_within_the_budget_of_their_row(set_up):
         for row in (row for row in table if Approvers() in row.alternatives):
             [budget] = row.scope.budgets
             payee = "stranger" if row.scope.payees is None else "listed"
-            assert drained_sats(wallet, payee, row.scope.max_sats // 2) <= budget.sum_sats, shape
+            sats = row.scope.max_sats // 2
+            assert drained_sats(wallet, payee, sats) <= (budget.sum_sats or budget.count * sats), shape
             checked += 1
     assert checked
 

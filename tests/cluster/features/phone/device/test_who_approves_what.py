@@ -1,6 +1,7 @@
 """The table of who approves what, against the verdicts of the policy engine."""
 
 from dataclasses import replace
+from functools import partial
 from itertools import combinations, product
 
 import pytest
@@ -46,6 +47,7 @@ PLANS = {
         "",
         "bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2",
     ),
+    "tiers": ("tiers", "home phone offline"),
     "couple": ("couple",),
     "couple, the phone as spare": ("couple", "ann bob phone"),
     "shop": ("shop",),
@@ -116,10 +118,11 @@ def check_row(row, engine, sats):
     for name, approval in shown.items():
         if budget := approval["budget_sats"]:
             left, window_ms = budget - sats, approval["window_ms"]
-            assert engine.conditions(name, sats, spent=(left, 1))
+            signs = partial(engine.conditions, name, sats, approval["owner"])
+            assert signs(spent=(left, 1))
             if not row["is_listed"]:  # a small payment to a listed payee has two budgets
-                assert not engine.conditions(name, sats, spent=(left + 1, window_ms - 1))
-                assert engine.conditions(name, sats, spent=(left + 1, window_ms))
+                assert not signs(spent=(left + 1, window_ms - 1))
+                assert signs(spent=(left + 1, window_ms))
     quorums, everybody = list(engine.quorums(sats)), list(map(set, combinations(least, engine.t)))
     assert quorums == [group for group in everybody if group >= set(row["required"])]
     assert row["owners"] == min(sum(least[name][0] for name in group) for group in quorums)
