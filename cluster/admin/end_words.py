@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.admin.dates import local_date
 from cluster.admin.end_replies import Act, ChangeEnd
+from cluster.admin.member_replies import MembersShown
 from policy.profile.wording import duration, utc_date
 
 _HOUR_MS = 3_600_000
@@ -52,6 +53,15 @@ def at_air_gapped(end: ChangeEnd, me: str, *, has_approved: bool = False) -> Cha
     )
     acts = (*end.acts, Act("bring-bundle", me)) if is_later else end.acts
     return replace(end, acts=acts, sooner_if=tuple(sooner_if))
+
+
+def members_at_air_gapped(shown: MembersShown) -> MembersShown:
+    """Return the members for an air-gapped signer's screen, with what its owner must carry for each change."""
+    changes = (
+        replace(it, end=it.end and at_air_gapped(it.end, shown.me, has_approved=shown.me in it.approved))
+        for it in shown.changes
+    )
+    return replace(shown, changes=tuple(changes))
 
 
 def end_lines(end: ChangeEnd, *, in_utc: bool = False) -> Iterator[str]:

@@ -176,7 +176,8 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     reply. A consent is refused until those, and the addresses in `payee_files_needed`, have been shown.
 
     Of another node's change, only its rule is known: it `needs` these consents, given or not, and its cooldown ends
-    at `earliest_ms` or later.
+    at `earliest_ms` or later. `is_announced` is True while its node still announces it, and `cancellers` names
+    those who may cancel it.
     """
 
     version: int | None = None
@@ -200,6 +201,9 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     needs: list[str] | None = None
     earliest_ms: int | None = None
     end: ChangeEnd | None = None
+    cooldown_ms: int | None = None
+    is_announced: bool = False
+    cancellers: list[str] | None = None
 
 
 class PayeeAtNode(Struct, frozen=True):

@@ -19,7 +19,7 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, roles_of
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, may_send, roles_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
@@ -178,6 +178,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         consents=sorted(node.roster.name_of(who) for who in pending.agreed),
         missing=missing,
         wait_ms=standing.wait_ms,
+        earliest_ms=pending.at_ms + standing.rule.cooldown_ms if handler.is_offline else None,
         end=policy_end(node, pending, standing, node.wall_ms),
         can=["consent", "cancel"] if is_asked else ["cancel"],
     )
@@ -191,10 +192,22 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
         reading = None
     diff, destinations = (None, None) if reading is None else (reading.diff, reading.destinations)
     facts = change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=heard.state)
-    if reading is not None and not heard.over:
-        facts = with_demands(facts, reading.rule, terms, node.roster, heard.heard_at_ms)
+    roster = node.roster
+    is_open = not heard.over and roster.node(terms.node) is not None
+    if reading is not None and is_open:
+        # `since_ms` is on the policy clock, which stands still on an air-gapped signer and lags on a phone.
+        since_ms = min(max(terms.since_ms, heard.change.counts_from_ms), heard.heard_at_ms)
+        parties = (party.identity for party in (*roster.nodes, *roster.people))
+        allowed = (key for key in parties if key == terms.node or may_send(reading.rule, roster, key, False))
+        facts = replace(
+            with_demands(facts, reading.rule, terms, roster, since_ms),
+            earliest_ms=since_ms + reading.rule.cooldown_ms,
+            cooldown_ms=reading.rule.cooldown_ms,
+            cancellers=list(map(roster.name_of, allowed)),
+        )
     return replace(
         _with_destinations(facts, destinations),
+        is_announced=is_open and heard.until_ms >= node.wall_ms,
         lines=list(handler.lines(heard)),
         announced_until_ms=heard.until_ms,
         can=handler.rights(heard),

@@ -1,20 +1,21 @@
 """Relays signed policy change announcements and consents, and lists the changes for approvers.
 
-Nodes repeat their announcements, so the coordinator keeps only the latest unexpired one per node and wallet in
-memory, with the approvers' replies. Each node is limited to `MAX_ANNOUNCED` changes and `MAX_KEPT_BYTES`, so a
-flood evicts only that node's own older announcements. An air-gapped signer repeats nothing until its next round
-trip, so its announcements and approvers' vetoes of them are stored on disk.
+The coordinator keeps the latest unexpired announcement per node and wallet, with the approvers' replies. Each node
+is limited to `MAX_ANNOUNCED` changes and `MAX_KEPT_BYTES`, so a flood evicts only that node's own older
+announcements. A phone and an air-gapped signer are rarely connected, and never to each other, so announcements,
+vetoes and ends are stored on disk until they come.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.coordinator.mailbox import Mail, Mailbox
+from cluster.coordinator.policy_outcomes import OUTCOME_KEPT_MS, Outcomes
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, stored_message
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of, stored_message
 from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
@@ -35,16 +36,16 @@ from cluster.protocol.requests.policy_changes import Terms, terms_of
 from cluster.protocol.roster.roster import Roster
 
 RETENTION_MS = 15 * 60_000
-"""The longest time that an online node's announcement is kept. The node repeats it three times in this period."""
+"""How long an online node's announcement is listed for approvers. The node repeats it three times in this period."""
 
 MAX_KEPT_BYTES = 1024 * 1024
 """The total size of announcements kept per node. It fits two announcements of the maximum size."""
 
 MAX_VETOES = 64
-"""The maximum number of vetoes stored per approver against one air-gapped signer's policy changes."""
+"""The maximum number of vetoes stored per node or approver against one node's policy changes."""
 
 MAX_A_DAY = 8
-"""The maximum number of announcements stored on disk per air-gapped signer in 24 hours."""
+"""The maximum number of announcements stored on disk per node in 24 hours."""
 
 _DAY_MS = 24 * 3_600_000
 
@@ -56,8 +57,9 @@ class _Announced:
     terms: Terms
     letter: Message
     until_ms: int
+    listed_until_ms: int
     ended: Message | None = None
-    is_written: bool = False
+    written_at_ms: int | None = None
 
 
 class PolicyForwarder:
@@ -72,6 +74,7 @@ class PolicyForwarder:
         self._mailbox = mailbox
         self._vetoes: dict[tuple[bytes, bytes, bytes], Message] = {}
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
+        self._outcomes = Outcomes()
 
     def apply(self, entry: Body) -> None:
         """Update the announcements and vetoes from one record, either newly written or replayed at start."""
@@ -79,6 +82,8 @@ class PolicyForwarder:
             message = stored_message(entry.letter)
             assert isinstance(message.body, PolicyConsent)
             self._vetoes[message.body.node, entry.change_id, entry.who] = message
+        elif isinstance(entry, ChangeAnnounced) and _is_end(entry):
+            self._outcomes.add(stored_message(entry.letter), entry.at_ms)
         elif isinstance(entry, ChangeAnnounced):
             message = stored_message(entry.letter)
             before = self._written_at_ms.get(message.header.sender, ())
@@ -94,7 +99,9 @@ class PolicyForwarder:
     @staticmethod
     def needs(entry: Body, wall_ms: int) -> bool:
         """Return True if this record must be replayed at start-up. Only expired policy change notices need not be."""
-        return not isinstance(entry, ChangeAnnounced) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
+        if not isinstance(entry, ChangeAnnounced):
+            return True
+        return entry.at_ms + (OUTCOME_KEPT_MS if _is_end(entry) else ROUND_TRIP_MS) >= wall_ms
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a policy message unchanged. The recipient verifies its signature."""
@@ -122,27 +129,34 @@ class PolicyForwarder:
         for addressee in addressees:
             self._relay(message, addressee, turn)
 
-    def brief(self, node: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer the other nodes' pending policy changes, and the replies to its own changes."""
+    def brief(self, node: bytes, turn: Turn, ends_within_ms: int = OUTCOME_KEPT_MS) -> None:
+        """Send an air-gapped signer the replies to its own changes, and the other nodes' changes and their ends."""
         self._forget_old(turn)
         messages = [veto for (target, _, _), veto in self._vetoes.items() if target == node]
-        for announced in (
-            announced for kept in self._announced.values() for announced in kept if announced.ended is None
-        ):
-            messages += (
-                [reply.letter for reply in self._replies(announced).values()]
-                if announced.terms.node == node
-                else [announced.letter]
-            )
-        for message in dict.fromkeys(messages):
+        for announced in self._announced.get(node, ()):
+            if announced.ended is None:
+                messages += (reply.letter for reply in self._replies(announced).values())
+        for message in dict.fromkeys((*messages, *self._news(node, turn.now.wall_ms, ends_within_ms))):
             self._relay(message, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """Send the air-gapped signers' policy change announcements to a node that has just started."""
-        for announcer, kept in self._announced.items():
-            for announced in kept if announcer in self._offline and announcer != node else ():
-                if announced.until_ms >= turn.now.wall_ms:
-                    self._relay(announced.ended or announced.letter, node, turn)
+        """Send a node that has just started the vetoes of its changes, and the other nodes' changes and their ends."""
+        for announced in self._announced.get(node, ()):
+            self._relay_vetoes(announced.terms, turn)
+        for message in dict.fromkeys(self._news(node, turn.now.wall_ms, OUTCOME_KEPT_MS)):
+            self._relay(message, node, turn)
+
+    def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
+        for node in (node for node in self._nodes if node != reader):
+            yield from self._outcomes.since(node, wall_ms - ends_within_ms)
+            for announced in self._announced.get(node, ()):
+                if announced.until_ms >= wall_ms:
+                    yield announced.ended or announced.letter
+
+    def _relay_vetoes(self, terms: Terms, turn: Turn) -> None:
+        for key, veto in self._vetoes.items():
+            if key[:2] == (terms.node, terms.id):
+                self._relay(veto, terms.node, turn)
 
     # Queries from approvers.
 
@@ -152,12 +166,13 @@ class PolicyForwarder:
         person, change_id = message.header.sender, message.header.request_id
         self._forget_old(turn)
         if message.body.want == "changes":
-            listed = (entry.terms for kept in self._announced.values() for entry in kept)
+            entries = (entry for kept in self._announced.values() for entry in kept)
+            listed = (entry.terms for entry in entries if self._is_listed(entry, turn.now))
             changes = tuple(OpenChange(terms.id, terms.node, terms.wallet_id) for terms in listed)
             turn.send(Kind.CHANGE_LIST, person, ChangeList(changes))
         elif message.body.want == "change":
             announced = self._find(change_id)
-            if announced is None:
+            if announced is None or not self._is_listed(announced, turn.now):
                 unknown = Status(StatusState.REJECTED, ("change-unknown",), ())
                 turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
@@ -165,6 +180,10 @@ class PolicyForwarder:
         else:
             return False
         return True
+
+    def _is_listed(self, announced: _Announced, now: Now) -> bool:
+        node = announced.terms.node
+        return node in self._nodes and (node in self._offline or announced.listed_until_ms >= now.wall_ms)
 
     def _show(self, announced: _Announced, person: bytes, turn: Turn) -> None:
         # Send the announcement last, so that whoever has it also has the rest.
@@ -184,22 +203,26 @@ class PolicyForwarder:
             announced.terms.id: everybody - {announced.terms.node} - self._replies(announced).keys()
             for kept in self._announced.values()
             for announced in kept
-            if announced.ended is None and announced.until_ms >= now.wall_ms
+            if announced.ended is None
+            and announced.until_ms >= now.wall_ms
+            and self._is_listed(announced, now)
         }
 
     # Stored announcements.
 
     def _announce(self, message: Message, turn: Turn) -> None:
-        """Store a node's notice of a policy change. Resend to that node any approver replies that it has missed."""
+        """Store a node's notice of a policy change. Resend to that node any replies that it has missed."""
         self._forget_old(turn)
         node, wall_ms, change_id = message.header.sender, turn.now.wall_ms, terms_of(message).id
         old = self._find(change_id)
         is_new = old is None or (old.letter != message and old.ended is None)
         today = sum(at_ms > wall_ms - _DAY_MS for at_ms in self._written_at_ms.get(node, ()))
-        if node in self._offline and is_new and today < MAX_A_DAY:
+        is_due = old is None or (old.written_at_ms or 0) <= wall_ms - _DAY_MS
+        if is_new and (is_due or node in self._offline) and today < MAX_A_DAY:
             turn.store(ChangeAnnounced(wall_ms, message.signed), message.header.wallet_id)
         else:
             self._add(message, wall_ms)
+        self._relay_vetoes(terms_of(message), turn)
         for reply in self._replies(old).values() if old is not None and old.ended is None else ():
             if not reply.receipts:
                 self._relay(reply.letter, node, turn)
@@ -207,12 +230,11 @@ class PolicyForwarder:
     def _add(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:
         """Keep a node's policy change announcement, replacing that node's earlier one for the same wallet."""
         terms, header = terms_of(message), message.header
-        until_ms = min(
-            header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else RETENTION_MS)
-        )
+        until_ms = min(header.expires_at_ms, at_ms + ROUND_TRIP_MS)
         old = self._find(terms.id)
-        new = _Announced(terms, message, until_ms, None if old is None else old.ended)
-        new.is_written = is_written or (old is not None and old.is_written)
+        ended = self._outcomes.find(terms.node, terms.id) if old is None else old.ended
+        new = _Announced(terms, message, until_ms, min(until_ms, at_ms + RETENTION_MS), ended)
+        new.written_at_ms = at_ms if is_written else None if old is None else old.written_at_ms
         kept = self._announced.get(header.sender, [])
         kept = [*(other for other in kept if other.terms.wallet_id != terms.wallet_id), new]
         while len(kept) > MAX_ANNOUNCED or sum(map(_size, kept)) > MAX_KEPT_BYTES:
@@ -231,17 +253,18 @@ class PolicyForwarder:
         return self._mailbox.about(Kind.POLICY_CONSENT, announced.terms.id)
 
     def _store_reply(self, message: Message, turn: Turn) -> None:
-        """Keep an approver's latest reply to a policy change, for delivery when the announcing node is next
-        reachable.
-        """
+        """Keep an approver's latest reply to a policy change, or a node's veto, until its node is reachable."""
         body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
         announced = self._find(body.change_id)
-        if announced is None or announced.terms.node != body.node or self._roster.person(sender) is None:
+        if announced is None or announced.terms.node != body.node:
             return
-        self._mailbox.put(message, body.change_id)
+        is_person = self._roster.person(sender) is not None
+        if is_person:
+            self._mailbox.put(message, body.change_id)
+        is_stored = body.node in self._offline if is_person else announced.written_at_ms is not None
         kept = [change for node, change, who in self._vetoes if (node, who) == (body.node, sender)]
-        waits = body.node in self._offline and announced.ended is None and not body.yes
+        waits = is_stored and announced.ended is None and not body.yes
         if waits and body.change_id not in kept and len(kept) < MAX_VETOES:
             veto = ConsentRecord(turn.now.wall_ms, body.change_id, sender, yes=False, letter=message.signed)
             turn.store(veto, announced.terms.wallet_id)
@@ -269,8 +292,9 @@ class PolicyForwarder:
         is_written = any(key[:2] == (node, body.change_id) for key in self._vetoes)
         people: list[bytes] = []
         if announced is not None and announced.terms.node == node:
-            is_written |= announced.is_written and announced.ended is None
+            is_written |= announced.written_at_ms is not None and announced.ended is None
             announced.ended, people = announced.ended or message, list(self._replies(announced))
+        self._outcomes.store(message, turn)
         if is_written:
             turn.store(
                 ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), message.header.wallet_id
@@ -303,6 +327,10 @@ class PolicyForwarder:
     def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
         relay = PolicyRelay(int(message.header.kind), message.signed)
         turn.send(Kind.POLICY_RELAY, addressee, relay, wallet_id=message.header.wallet_id)
+
+
+def _is_end(entry: ChangeAnnounced) -> bool:
+    return header_of(entry.letter.letter).kind is Kind.POLICY_ENDED
 
 
 def _size(announced: _Announced) -> int:

@@ -103,7 +103,33 @@ def test_its_own_looser_policy_says_when_to_bring_a_new_bundle(safe):
     Path("looser.yaml").write_text(text.replace("48h", "24h"))
     assert re.search(f"{DATE} UTC at the earliest", round_trip(safe, "--policy", "looser.yaml"))
     assert re.search(f"(?s)waits until {DATE}.*{NEW_BUNDLE}", round_trip(safe))
-    assert NEW_BUNDLE in typed(safe.devices, "offline", "pending")
+    screen = typed(safe.devices, "offline", "pending")
+    assert NEW_BUNDLE in screen and re.search(f"its cooldown ends on {DATE}", screen), screen
+    imported = typed(safe.devices, "home", "offline", "import", safe.back)
+    assert "Open the app now, or start the node, on: phone" in imported
+    screen = typed(safe.devices, "home", "offline", "export", "--out", "early.bundle")
+    assert re.search(f"(?s)is NOT over: home has counted .*after {DATE}", screen), screen
+
+
+def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_same_trip(safe):
+    devices = safe.devices
+    at_home(safe, "policy", "allow", FRIEND)
+    changes = json.loads(devices.run("home", "policy", "changes", "--json").stdout)["changes"]
+    [change] = [change["id"][:16] for change in changes if change["own"]]
+    at_home(safe, "cancel")
+    exported(safe, "0.2btc")
+    at = safe.reads("sign")
+    at.answer("The amount: ", "no")
+    assert at.end() == 4
+    for screen in (at.screen, typed(devices, "offline", "pending")):
+        print(screen)
+        assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}`", screen), screen
+    print(typed(devices, "offline", "policy", "cancel", change))
+    assert "home has not confirmed" in typed(devices, "offline", "pending")
+    print(typed(devices, "home", "offline", "import", f"from-offline-{change[:8]}.bundle"))
+    assert change not in typed(devices, "home", "pending")
+    round_trip(safe)
+    assert change not in typed(devices, "offline", "pending")
 
 
 def test_an_approved_change_of_members_stays_in_the_inbox_until_it_is_signed(safe):
@@ -116,5 +142,6 @@ def test_an_approved_change_of_members_stays_in_the_inbox_until_it_is_signed(saf
     screen = typed(devices, "offline", "pending").partition(f"change of members {change}")[2]
     assert re.search(f"(?s)waits until {DATE}.*{NEW_BUNDLE}.*`assent refuse {change}`", screen), screen
     assert ": approve on offline" not in screen
+    assert ": approve on offline" not in devices.run("offline", "member", "list").stdout
     typed(devices, "offline", "refuse", change)
     assert change not in typed(devices, "offline", "pending")

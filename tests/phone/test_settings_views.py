@@ -143,6 +143,26 @@ def test_another_devices_looser_rules_are_read_and_stopped(handler, looked):
     assert not at.world.node("home").policies.own.pending
 
 
+@pytest.mark.parametrize("may_cancel", [True, False])
+def test_another_devices_looser_rules_are_on_home_and_under_limits(handler, looked, may_cancel):
+    policy = SOLO if may_cancel else SOLO.replace(", cancel: [any-node]", "")
+    at = handler(policy)
+    looser = PolicyProposed(policy.replace("sent_up_to: 200_000sat", "sent_up_to: 900_000sat"), NO_WALLET)
+    at.worker.goes_on(lambda: (at.world.answer("home", looser), at.world.run(ms=2_000)))
+    at.phone.reads("home wants looser rules")
+    at.phone.reads("It can take effect from")
+    looked(at.phone, f"looser-home-{may_cancel}")
+    opens(at.phone, "Limits")
+    at.phone.at("limits")
+    at.phone.press("home wants looser rules")
+    at.phone.reads("Takes effect at the earliest")
+    looked(at.phone, f"looser-rules-{may_cancel}")
+    assert ("Only home can" in shown(at.phone)) != may_cancel
+    at.phone.press("Stop this change" if may_cancel else "Freeze the wallet")
+    at.phone.at("home" if may_cancel else "safety")
+    assert bool(at.world.node("home").policies.own.pending) != may_cancel
+
+
 def test_looser_rules_can_be_stopped_even_if_they_cannot_be_compared(handler):
     policy = SOLO.replace("change: {cooldown", "change: {nodes: [role1], cooldown")
     at = handler(policy)

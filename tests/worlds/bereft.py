@@ -181,9 +181,9 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
             self.round_trip(view, SPARE)
         return self.run(lambda: view.final is not None, ms=6_000)
 
-    def is_rescued(self) -> bool:
+    def is_rescued(self, signers: Sequence[str] = ()) -> bool:
         """Return True if the fewest nodes sign a rescue that one of them coordinates."""
-        signers = self._joined[1:][: self.t]
+        signers = signers or self._joined[1:][: self.t]
         for name in signers:  # `assent join` gives each node an anchor
             self.seats[name].anchor = Anchored(
                 self.node(name).head if name in self.running else self._spare_head, fault=""

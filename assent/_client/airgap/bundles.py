@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from assent._client.airgap.cooldowns import Cooldown, carried_cooldowns, policy_news
 from assent._client.airgap.relay import Relay
 from assent._client.airgap.statements import CarriedStatements, carried_statements
 from assent._client.drill.results import store_drilled
@@ -84,6 +85,7 @@ class ExportedBundle:
         acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
         concerns_nodes: True if any of these belongs to a change of nodes.
         statements: the oracles' coin statements, or None if the coordinator sought none for this signer.
+        cooldowns: how far the signer's own looser policies have waited.
     """
 
     content: bytes
@@ -97,6 +99,7 @@ class ExportedBundle:
     acknowledgements: tuple[str, ...] = ()
     concerns_nodes: bool = False
     statements: CarriedStatements | None = None
+    cooldowns: tuple[Cooldown, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +155,7 @@ def export_bundle(
     if challenge is not None:
         write_private(relay.datadir.path / _CHALLENGE_FILE, challenge)
     request = BundleAsk(identities, request_prefix, challenge)
-    return _verified_bundle(request, relay.ask(request), relay.board)
+    return _verified_bundle(request, relay.ask(request), relay)
 
 
 def answered_request(message: SignedMessage) -> bytes | None:
@@ -181,6 +184,8 @@ def import_answer(
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
     has_members = any(inner.header.kind is Kind.MEMBERS for inner in messages)
     reply = _deliver(relay, message, may_change_roster=has_members)
+    for event in policy_news(messages, relay):
+        progress(event)
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
     if reply.outcome is not Outcome.TAKEN:
@@ -211,7 +216,7 @@ def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
                 code="keygen-waiting",
             )
         time.sleep(_POLL_S)
-    return _verified_bundle(request, reply, relay.board)
+    return _verified_bundle(request, reply, relay)
 
 
 def _keygen_advice(relay: Relay, awaited: Sequence[bytes]) -> str:
@@ -232,12 +237,12 @@ def _identity(name: str, roster: Roster) -> bytes:
     return identities[name]
 
 
-def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> ExportedBundle:
+def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> ExportedBundle:
     """Verify and return the bundle (file for an air-gapped signer) that a coordinator sent in `reply`.
 
     Raise a ClusterError that gives the reason if the reply has no bundle, or not the requested bundle.
     """
-    roster = board.roster
+    board, roster = relay.board, relay.roster
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
             "the online nodes have just signed this request, so no round trip is needed",
@@ -252,6 +257,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
         accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
         were_sought = request.request and reply.nodes
         statements = carried_statements(messages, reply.nodes[1:], roster) if were_sought else None
+        cooldowns = carried_cooldowns(header, bundle, messages, relay)
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
         or bundle.drill != request.drill
@@ -275,6 +281,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
         acknowledgements,
         bool(dealings or acknowledgements or any(change.body.edits.wallets for change in changes)),
         statements,
+        cooldowns,
     )
 
 

@@ -16,6 +16,7 @@ from assent._client.session import ClientSession
 from assent._client.wallets import shown_wallet
 from assent.node import Node
 from cluster.admin.member_files import board_copy, board_of
+from cluster.admin.pending import ChangeShown
 from cluster.errors import PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
@@ -41,12 +42,14 @@ class Relay:
             returns the most useful reply of any coordinator, and raises PeerError if none replies.
         board: a copy of the online device's roster changes.
         wallets: returns the fully created wallets on the online device.
+        changes: returns the policy change with an id, if its node knows it. A client knows none.
     """
 
     datadir: DataDir
     board: Board
     ask: Callable[[BundleAsk], BundleReply]
     wallets: Callable[[], list[Wallet]]
+    changes: Callable[[str], list[ChangeShown]] | None = None
 
     @property
     def roster(self) -> Roster:
@@ -64,6 +67,7 @@ class Relay:
             board_of(node.export_members()),
             partial(_ask_through_node, node),
             partial(_wallets_of_node, node),
+            lambda change_id: [matter for matter in node.find(change_id) if isinstance(matter, ChangeShown)],
         )
 
     @classmethod

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from assent._client.session import ClientSession
 from assent.node import Node, process_of
+from cluster.admin.end_words import members_at_air_gapped
 from cluster.admin.member_files import board_of, read_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import AtNode, members_shown
@@ -153,7 +154,9 @@ def _known(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[Party
 
 def _recorded_members(party: Party) -> MembersShown:
     node = AtNode(_suspended(party)) if party.config.role == "node" else None
-    return members_shown(party.need_board(), node=node, wall_ms=now().wall_ms)
+    shown = members_shown(party.need_board(), node=node, wall_ms=now().wall_ms)
+    is_air_gapped = any(record.kind == "visit" for record in party.standing)
+    return members_at_air_gapped(shown) if is_air_gapped else shown
 
 
 def _is_served(datadir: DataDir) -> bool:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from msgspec.structs import replace
-
 from assent._device.airgap.signer import AirGappedSigner
 from assent.events import Progress
-from cluster.admin.end_words import at_air_gapped
+from cluster.admin.end_words import members_at_air_gapped
 from cluster.admin.member_checks import member_named
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
@@ -25,12 +23,7 @@ __all__ = ["answer_changes", "members_here", "reviewed", "suspend_members"]
 
 def members_here(signer: AirGappedSigner, now: Now) -> MembersShown:
     """Return the members, and the open changes with what this signer's owner must carry for them."""
-    shown = members_at(signer.premises.node, signer.premises.judge, now)
-    changes = (
-        replace(it, end=it.end and at_air_gapped(it.end, shown.me, has_approved=shown.me in it.approved))
-        for it in shown.changes
-    )
-    return replace(shown, changes=tuple(changes))
+    return members_at_air_gapped(members_at(signer.premises.node, signer.premises.judge, now))
 
 
 def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberChange, ChangeReview]:
@@ -45,7 +38,7 @@ def answer_changes(signer: AirGappedSigner, owner: Owner, progress: Progress) ->
     """Ask the owner about the open changes that are stored here, and return the members."""
     run = answer_without_bundle(signer.premises, owner)
     signer.refresh_backups(progress)
-    return members_at(run.node, signer.premises.judge, run.now)
+    return members_here(signer, run.now)
 
 
 def suspend_members(signer: AirGappedSigner, names: Iterable[str]) -> MembersShown:

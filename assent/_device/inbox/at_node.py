@@ -13,7 +13,7 @@ from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed,
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 
-__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked"]
+__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked", "is_open"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class NodeInbox:
     Attributes:
         pending: the payments, payees, policies and wallets that wait for the owner.
         member_changes: the changes of members that wait for the owner.
-        others: what waits for other people or for a delay, and which the owner may still refuse.
+        others: what waits for other people or for a delay.
     """
 
     pending: list[Matter]
@@ -43,10 +43,15 @@ def inbox_at_node(node: Node) -> NodeInbox:
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
     listed: list[ChangeShown | PayeeProposed] = [*_payees(node), *node.changes()]
-    proposals = [matter for matter in listed if "cancel" in (matter.can or ())]
+    proposals = [matter for matter in listed if is_open(matter)]
     others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
     changes = [change for change in (members.changes if members else ()) if change.needs_answer]
     return NodeInbox(pending, changes, others, members)
+
+
+def is_open(proposal: ChangeShown | PayeeProposed) -> bool:
+    """Return True if the owner can cancel a proposal, or if it is a looser policy that still waits."""
+    return "cancel" in (proposal.can or ()) or (isinstance(proposal, ChangeShown) and proposal.is_announced)
 
 
 def is_blocked(approvals: Approvals | None) -> bool:

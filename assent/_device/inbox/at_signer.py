@@ -7,11 +7,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from assent._device.airgap.answering import BundleResult
 from assent._device.airgap.kept_bundles import kept_bundle
 from assent._device.airgap.members import members_here
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.approvals import only_match, with_fingerprint
-from assent._device.inbox.at_node import NodeInbox
+from assent._device.inbox.at_node import NodeInbox, is_open
 from assent._device.inbox.found import id_digits
 from assent._device.policies.reviewing import read_payee_files
 from assent.events import Progress
@@ -31,6 +32,7 @@ from cluster.admin.pending import (
 )
 from cluster.admin.policies import changes_shown
 from cluster.errors import StateError, UsageError
+from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import SignerRun
@@ -71,7 +73,7 @@ class SignerInbox:
                 for it in changes_shown(node, judge.budget_time(now))
             ),
         ]
-        others: list[Matter] = [c for c in changes if "cancel" in (c.can or ()) and c.id not in asked]
+        others: list[Matter] = [c for c in changes if is_open(c) and c.id not in asked]
         return NodeInbox(
             pending, [change for change in members.changes if change.needs_answer], others, members
         )
@@ -150,6 +152,15 @@ class SignerInbox:
         )
         if isinstance(entry, PayeeProposed):
             check_refusal(entry)
+
+    def cancellation(self, entry: Matter | MemberChange) -> BundleResult | None:
+        """Return the answer that tells the others of a policy change that was just refused, or None."""
+        answer = answer_with_cancellations(self._run) if isinstance(entry, ChangeShown) else None
+        if answer is None:
+            return None
+        return BundleResult(
+            "answered", answer, self._signer.party.config.name, bytes.fromhex(entry.id), 0, {}
+        )
 
     def _apply(self, answer: Answer | MembersAnswered) -> None:
         try:

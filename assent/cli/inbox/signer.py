@@ -90,9 +90,15 @@ def answer(call: Call, reply: Reply) -> None:
             inbox.refuse(entry)  # first, so that it holds even if the bundle can no longer be read
         elif bundle is None:
             approved = inbox.ask(entry, OwnerPrompts(output, signer), reply.payee_files)
+        cancellation = inbox.cancellation(entry) if approved is False else None
     if approved is None:
         raise Refused("not approved; nothing was changed", code="not-confirmed")
     result, facts = None, {}
+    if cancellation is not None:
+        try:
+            facts = give_answer(call, Giving(), cancellation)
+        except ClusterError as error:
+            output.talk(f"no answer was written: {one_line(str(error))}", Level.WARNING)
     if bundle is not None:
         try:
             result = _read_again(call, seed, bundle, rejects=not reply.approves)

@@ -128,6 +128,10 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
                 "before you go, check `assent status` on the oracles, and export again",
                 Level.WARNING,
             )
+    for cooldown in bundle.cooldowns:
+        facts["cooldowns"] = bundle.cooldowns
+        for line in cooldown.lines(signer, has_payment=request_id is not None):
+            talk(f"  {line}", Level.WARNING if cooldown.left_ms or cooldown.needs else Level.INFO)
     for line in _member_lines(bundle):
         talk(line)
     if bundle.member_changes:

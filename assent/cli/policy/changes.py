@@ -12,6 +12,8 @@ import click
 from assent._device.approvals import hex_prefix, only_match
 from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.inbox import devices
+from assent.cli.inbox.reply import Reply
 from assent.cli.owner import owner_signer
 from assent.cli.policy.shown import (
     NO_CHANGES,
@@ -95,6 +97,9 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
         from assent.cli.policy.person_changes import answer_change
 
         answer_change(call, change_id, consent=False, skip_prompt=True)
+        return
+    if datadir.config_file.exists() and devices.device_kind(call) == "signer":
+        devices.answer(call, Reply(change_id, approves=False))
         return
     node = Node(datadir)
     result = node.refuse(_find(node, change_id).id).about

@@ -14,6 +14,7 @@ from assent.cli.entry_rows import is_ahead, to_stop
 from assent.cli.owner import confirm
 from cluster.admin.dates import local_date
 from cluster.admin.end_words import end_lines
+from cluster.admin.peer_change_words import cancel_lines
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import ChangeState
@@ -61,10 +62,20 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
-        rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
+        rows += [f"  {line}" for line in _own_end_lines(change)]
     elif change.earliest_ms is not None:
         rows += [f"  {row}" for row in _progress_rows(change)]
     return "\n".join([*rows, *(_answer_rows(change) if with_advice else ())])
+
+
+def _own_end_lines(change: ChangeShown) -> list[str]:
+    lines = list(end_lines(change.end)) if change.end else []
+    if change.end and change.end.until_ms is None and change.earliest_ms is not None:
+        lines[0] = (
+            f"its cooldown ends on {local_date(change.earliest_ms)} at the earliest; "
+            "`assent offline export` on an online node says how far it has counted"
+        )
+    return lines
 
 
 def after_consent(change: ChangeShown) -> str:
@@ -95,4 +106,5 @@ def _answer_rows(change: ChangeShown) -> Iterator[str]:
         options = "".join(f" --payee-file {file.name}" for file in files)
         yield f"  to answer: `assent approve {short}{options}` or `assent refuse {short}`"
     elif "cancel" in can:
-        yield to_stop(change.id, change.earliest_ms)
+        yield to_stop(change.id, None if change.own else change.earliest_ms)
+    yield from (f"  {line}" for line in cancel_lines(change))

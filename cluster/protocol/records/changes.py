@@ -59,7 +59,7 @@ class ChangeEnded(Body, frozen=True):
 
 
 class ChangeAnnounced(Body, frozen=True):
-    """A peer's signed announcement of a change to its policy."""
+    """A peer's signed announcement of a change to its policy. A coordinator also stores that of its end."""
 
     letter: SignedMessage
 

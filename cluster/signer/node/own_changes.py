@@ -55,9 +55,6 @@ ANNOUNCE_EVERY_MS = 5 * 60_000
 GREET_EVERY_MS = 30_000
 """The shortest interval between re-announcements to a coordinator that claims to have restarted."""
 
-ANNOUNCED_MS = 15 * 60_000
-"""How long the announcement of a policy change stays valid."""
-
 MAX_A_DAY = 8
 """The most changes that a node may propose in 24 hours, since its peers store each of them."""
 
@@ -110,6 +107,7 @@ class Changes:
         self.ages: dict[bytes, Age] = {}
         """On a phone or an air-gapped signer, the age of each pending change as its peers report it."""
         self._proposed_ms: list[int] = []
+        self._last_ends: list[tuple[int, PolicyEnded]] = []
         self._announced_at_ms: int | None = None
         self._boots: dict[bytes, tuple[bytes, int | None]] = {}
 
@@ -129,7 +127,7 @@ class Changes:
                 if pending is not None:
                     pending.agreed.add(entry.who)
             case ChangeEnded(change_id=change_id):
-                self._forget(change_id, PolicyEnded(change_id, entry.code, entry.by))
+                self._forget(change_id, PolicyEnded(change_id, entry.code, entry.by), entry.at_ms)
             case _:
                 pass
 
@@ -143,12 +141,13 @@ class Changes:
         pending = Pending(terms, texts, Moment(entry.since_ms, entry.sure), entry.at_ms, {self._me})
         self.pending[wallet_id] = pending
 
-    def _forget(self, change_id: bytes, outcome: PolicyEnded) -> None:
+    def _forget(self, change_id: bytes, outcome: PolicyEnded, at_ms: int) -> None:
         pending = self.find(change_id)
         if pending is None:
             return
         del self.pending[pending.terms.wallet_id]
         self.ended[change_id] = outcome
+        self._last_ends = [*self._last_ends[1 - MAX_A_DAY :], (at_ms, outcome)]
         while len(self.ended) > MAX_ENDED:
             self.ended.pop(next(iter(self.ended)))
 
@@ -318,6 +317,8 @@ class Changes:
             raise BadMessage("change-wallet", "the change belongs to another wallet")
         if not consent.yes and wallet_id != NO_ID and not self._roster.counts_in(sender, wallet_id):
             return  # a member of other wallets only must not cancel a change of this one's policy
+        if not consent.yes and sender in self._judge.suspensions.keys and self._roster.node(sender):
+            return  # a thief who silences a node in this way also loses it as a co-signer
         rule = self.standing(pending, 0).rule
         if not may_send(rule, self._roster, consent.who, consent.yes):
             raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")
@@ -340,11 +341,14 @@ class Changes:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
     def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
-        """Announce the pending changes again to a coordinator that has restarted, subject to a rate limit."""
+        """Repeat the pending changes and recent ends to a coordinator that has restarted, subject to a rate limit."""
         boot, at_ms = self._boots.get(coordinator, (b"", None))
         now_ms = turn.now.monotonic_ms
         if boot != boot_id and (at_ms is None or now_ms - at_ms >= GREET_EVERY_MS):
-            self._boots[coordinator] = boot_id, now_ms if self.pending else at_ms
+            ends = [end for ended_ms, end in self._last_ends if ended_ms + ROUND_TRIP_MS >= turn.now.wall_ms]
+            self._boots[coordinator] = boot_id, now_ms if self.pending or ends else at_ms
+            for end in ends:
+                turn.send(Kind.POLICY_ENDED, coordinator, end)
             for pending in self.pending.values():
                 self._announce(pending, turn, coordinator)
 
@@ -430,9 +434,9 @@ class Changes:
             base=pending.texts.base,
             old_text=old.text,
             old_base=old.base,
-            counts_from_ms=self._judge.corrections.corrected(pending.since).policy_ms,
+            counts_from_ms=max(self._judge.corrections.corrected(pending.since).policy_ms, pending.at_ms),
             in_doubt=self._judge.clock_in_doubt,
         )
-        life_ms = ROUND_TRIP_MS if self.is_offline else ANNOUNCED_MS
+        # It lasts a week, so that a phone or a bundle still gets it while this node is off.
         for coordinator in coordinators or self._coordinators:
-            turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=life_ms)
+            turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=ROUND_TRIP_MS)

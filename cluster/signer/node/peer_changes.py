@@ -221,7 +221,14 @@ class PeerChanges:
             raise ValueError(f"the change is {heard.state}, so it can no longer be approved or cancelled")
         if not may_send(self.reading(heard).rule, self._roster, self._me, yes):
             role = "".join(roles_of(self._roster, self._me))
-            raise ValueError(f"that node's active policy does not allow the role {role} to give this reply")
+            advice = (
+                ""
+                if yes
+                else f"; cancel it on {self._roster.name_of(heard.terms.node)}, or see `assent pending`"
+            )
+            raise ValueError(
+                f"that node's active policy does not allow the role {role} to give this reply{advice}"
+            )
         if heard.answered != yes:
             if yes:
                 _require_seen(self.reading(heard), answer)
@@ -250,7 +257,7 @@ class PeerChanges:
 
     def rights(self, heard: PeerChange) -> list[str]:
         """Return how this node's owner may still reply to a peer's policy change: `consent`, `cancel`, both or none."""
-        if heard.over or heard.answered is False:
+        if heard.over or heard.answered is False or self._roster.node(heard.terms.node) is None:
             return []
         try:
             rule = self.reading(heard).rule

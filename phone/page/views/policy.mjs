@@ -4,7 +4,7 @@ import { t } from "../text.mjs";
 import { day, length, names, short } from "../words.mjs";
 import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
-import { ownChanges } from "./proposal.mjs";
+import { waitingChanges } from "./proposal.mjs";
 import { partTitle } from "./rule-words.mjs";
 import { bullets, technical } from "./technical.mjs";
 
@@ -62,7 +62,7 @@ export async function policy(app, { wallet }) {
     lead: t("rules.lead"),
     back: app.back,
     body: [
-      ownChanges(app, changes, wallet),
+      waitingChanges(app, changes, wallet),
       card([...parts].map(([part, all]) => folded(partTitle(part), bullets(all))), defaults.length > 0 && folded(t("rules.defaults"), bullets(defaults))),
       details(facts([
         [t("rules.version"), t("rules.version.since", { version: found.version, day: day(found.since_ms) })],

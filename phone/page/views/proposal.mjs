@@ -10,10 +10,12 @@ import { fileChooser, reviewedFiles } from "./payee-files.mjs";
 import { payeeProposal, standing } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
-// The payees and changes of rules that do not wait for this device, but which it can still stop.
+const isOpen = (one) => one.can?.length || one.is_undelivered || one.is_announced;
+
+// The payees and changes of rules that are open, but do not wait for this device.
 export async function openProposals(app, status, pending) {
   const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped or older node lists none
-  const isListed = (one) => (one.can?.length || one.is_undelivered) && !pending.some(({ id }) => id === one.id);
+  const isListed = (one) => isOpen(one) && !pending.some(({ id }) => id === one.id);
   return [...payees, ...status.policy_changes ?? []].filter(isListed);
 }
 
@@ -23,18 +25,27 @@ function payeeBanner(app, matter) {
     matter.is_undelivered ? t("proposal.undelivered") : [matter.name && [el("bdi", {}, quoted(matter.name)), ". "], text], () => app.go("proposal", { id: matter.id }));
 }
 
+// When a change of rules takes effect, and what this device can do about it.
+function changeStanding({ node: name, state, can = [], end, cancellers, is_announced: isAnnounced, earliest_ms: earliestMs }) {
+  if (state === "cancelled") return t("proposal.unconfirmed", { name });
+  if (cancellers && !isAnnounced) return t("proposal.silent", { name });
+  const atMs = earliestMs ?? end?.until_ms;
+  const when = atMs && (atMs > Date.now() ? t("proposal.banner.date", { time: moment(atMs) }) : t("proposal.banner.due"));
+  return [when, t(`proposal.banner.${can.includes("consent") ? "asked" : can.includes("cancel") ? "stop" : "cannot"}`)].filter(Boolean).join(" ");
+}
+
 // The home view's banner for a payee, a new wallet, a backup to save, or a change of rules.
 export function proposalBanner(app, matter) {
   if (matter.kind === "payee") return payeeBanner(app, matter);
   const { kind, own, can = [] } = matter, isAsked = kind !== "policy-change" || can.includes("consent");
   const key = kind === "policy-change" ? `proposal.banner.${own ? "own" : "other"}` : `proposal.banner.${kind}`;
-  const text = kind === "policy-change" ? t(isAsked ? "proposal.banner.asked" : "proposal.banner.stop") : t(`${key}.text`, { wallet: matter.wallet });
-  return banner(isAsked ? "asks" : "wait", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? t("proposal.undelivered") : text, () => app.go("proposal", { id: matter.id }));
+  const text = kind === "policy-change" ? changeStanding(matter) : t(`${key}.text`, { wallet: matter.wallet });
+  return banner(isAsked ? "asks" : own ? "wait" : "warn", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? t("proposal.undelivered") : text, () => app.go("proposal", { id: matter.id }));
 }
 
-// The banners for this device's own waiting change to a wallet's rules.
-export const ownChanges = (app, changes, wallet) =>
-  changes.filter((one) => one.own && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
+// The banners for every device's waiting change to a wallet's rules.
+export const waitingChanges = (app, changes, wallet) =>
+  changes.filter((one) => isOpen(one) && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
 
 const copy = (app, { wallet }) => ({
   title: t("backup.title", { wallet }),
@@ -99,6 +110,15 @@ const othersProgress = ({ state, node, needs, earliest_ms: earliestMs }, review)
   ]), needs?.length > 0 && el("p", { class: "soft" }, t("proposal.other.unknown", { name: quoted(node) }))),
 ];
 
+// Why this device cannot stop another's change, or cannot be sure how it stands.
+function obstacle(matter) {
+  const { node: name, state, can = [], cancellers } = matter;
+  if (!cancellers) return false;
+  if (state === "cancelled" || !matter.is_announced) return notice("wait", changeStanding(matter));
+  return !can.includes("cancel") && notice("warn",
+    el("p", {}, t("proposal.cannot", { name, names: names(cancellers) })), el("p", {}, t("proposal.cannot.stolen", { name })));
+}
+
 async function looserRules(app, matter, answer) {
   const { own, node: name, can = [] } = matter, review = await reviewOf(app, matter);
   const files = reviewedFiles(matter.id), { changes = [], destinations, payee_files_needed: needed = [] } = files ?? matter;
@@ -110,6 +130,7 @@ async function looserRules(app, matter, answer) {
     lead: t(own ? "proposal.own.lead" : "proposal.other.lead", { name }),
     body: [
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
+      obstacle(matter),
       needsFile ? fileChooser(app, matter, needed) : files && notice("info", t("places.file.matches")),
       !review && notice("bad", t("proposal.unreadable")),
       (review || isListed) && differences(review && !files ? review : { limits: [], others: changes, destinations }),
@@ -119,12 +140,13 @@ async function looserRules(app, matter, answer) {
     acts: [
       can.includes("consent") && !needsFile && !unseen && button(t("do.approve"), answer(true, seen), "yes key"),
       can.includes("cancel") && button(t("proposal.stop"), answer(false), "no"),
+      matter.is_announced && !can.includes("cancel") && button(t("proposal.freeze"), () => app.go("safety"), "no"),
     ],
   };
 }
 
-function hasEnded({ kind, state, direction, is_undelivered: isUndelivered }) {
-  if (kind === "payee" || isUndelivered) return false;
+function hasEnded({ kind, state, direction, is_undelivered: isUndelivered, is_announced: isAnnounced }) {
+  if (kind === "payee" || isUndelivered || isAnnounced) return false;
   return ["declined", "failed", "cancelled", "closed"].includes(state) || (kind === "policy-change" && (!direction || !["pending", "consented", "unreadable"].includes(state)));
 }
 
@@ -143,3 +165,4 @@ export async function proposal(app, { id }) {
 }
 proposal.live = true;
 proposal.dated = true;
+export const ownChanges = waitingChanges;

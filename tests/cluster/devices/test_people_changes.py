@@ -159,6 +159,8 @@ def test_a_node_that_is_away_hears_of_it_when_it_comes_back() -> None:
 def test_a_coordinator_that_starts_is_told_again_and_shows_it() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
+    disk = world.seats["coord"].disk
+    disk[:] = [record for record in disk if record.kind != "change-heard"]
     world.restart("coord")
     assert look(world).views == {}
     world.run(ms=10_000)

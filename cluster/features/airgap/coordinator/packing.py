@@ -39,6 +39,9 @@ from cluster.protocol.roster.roster import Roster
 _MAX_MESSAGES_BYTES = 800 * 1024
 """The size limit for the coordinator's own messages in a bundle."""
 
+_MAX_CHANGES_BYTES = 64 * 1024
+"""The space for policy changes beside a payment, so that a stolen node cannot make a rescue too large to carry."""
+
 _MAX_MEMBER_MESSAGES = 64
 """The space for roster changes, which are never dropped for other messages."""
 
@@ -89,6 +92,8 @@ class Packer:
             room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
             statements, oracles = bundle_job.poll.packed(node, room, turn)
             messages += tuple(statements)
+        if round_trip is not None:
+            messages += self._changes_beside(bundle_job, (*members, *messages), turn)
         bundle = Bundle(
             turn.now.wall_ms,
             (*members, *messages)[:MAX_BUNDLED],
@@ -125,6 +130,15 @@ class Packer:
             keygen for keygen in self.keygen.makings.values() if keygen.charter.participant(node) is not None
         )
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
+
+    def _changes_beside(
+        self, bundle_job: BundleJob, payment: Sequence[SignedMessage], turn: Turn
+    ) -> tuple[SignedMessage, ...]:
+        """Return the messages about policy changes that fit in the space that a payment leaves."""
+        used = (*payment, *(message.signed for message in bundle_job.reserved.values()))
+        room = max(0, _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in used))
+        changes = turn.packed(lambda: self.policies.brief(bundle_job.nodes[0], turn, ROUND_TRIP_MS))
+        return _fitting(changes, min(room, _MAX_CHANGES_BYTES))
 
     def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
         with_statements = bundle_job.round_trip is None
@@ -165,13 +179,10 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
     return tuple(valid)
 
 
-def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
+def _fitting(messages: Sequence[SignedMessage], room: int = _MAX_MESSAGES_BYTES) -> tuple[SignedMessage, ...]:
     """Drop the longest messages until the rest fit the export size limit, so that no node can block exports."""
     kept = list(messages)
-    while (
-        len(kept) > MAX_BUNDLED - _MAX_MEMBER_MESSAGES
-        or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES
-    ):
+    while len(kept) > MAX_BUNDLED - _MAX_MEMBER_MESSAGES or sum(len(signed.letter) for signed in kept) > room:
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))
     return tuple(kept)
 

@@ -61,6 +61,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         warn_of_freezes(run, owner)
         _receive(run, owner)
         _advance_keygen(run, owner)
+        changes.advance_changes(run, owner)
         if run.brought.header.request_id == NO_ID:
             _advance_policies(run, owner, options.payees)
         else:
@@ -135,7 +136,6 @@ def _report_stage(plan: WalletProposal, owner: Owner) -> None:
 
 
 def _advance_policies(run: OfflineRun, owner: Owner, payees: PayeeLists) -> None:
-    changes.advance_changes(run, owner)
     peers = run.node.policies.heard
     for question in run.node.policies.questions(run.now):
         heard = peers.heard.get(question.subject)

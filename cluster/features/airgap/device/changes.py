@@ -9,14 +9,20 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
+from msgspec.structs import replace
+
 from cluster.admin.end_words import at_air_gapped, end_date, end_lines
+from cluster.admin.peer_change_words import cancel_lines
+from cluster.admin.policies import changes_shown
 from cluster.admin.policy_ends import policy_end
-from cluster.errors import ConfigError
+from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.owner import Owner
-from cluster.features.airgap.device.round_trip import OfflineRun
+from cluster.features.airgap.device.round_trip import OfflineRun, SignerRun, VerifiedBundle
+from cluster.features.airgap.protocol.bundled_members import BundledMembers
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, open_inner
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
+from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyEnded, SignedMessage
+from cluster.protocol.messages.offline import ROUND_TRIP_MS, Bundle
 from cluster.signer.node.own_changes import Pending
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.signer.peers.ages import witnessed_age
@@ -26,6 +32,9 @@ from policy.profile.wording import remaining
 def advance_changes(run: OfflineRun, owner: Owner) -> None:
     """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
     changes = run.node.policies.own
+    has_payment = run.brought.header.request_id != NO_ID
+    for ended in (sent.body for sent in run.said if isinstance(sent.body, PolicyEnded)):
+        tell_if_ended(run, ended.change_id, owner)
     for pending in list(changes.pending.values()):
         run.do(partial(_read_reports, run, pending))
         if tell_if_ended(run, pending.terms.id, owner):
@@ -41,9 +50,47 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
             end = policy_end(run.node, pending, standing, run.now.wall_ms)
             for line in end_lines(at_air_gapped(end, run.node.roster.name_of(run.node.me)), in_utc=True):
                 owner.tell(f"  {line}")
+        elif has_payment:
+            owner.tell(
+                f"{_name(pending.terms.id)} waits for your approval, with a bundle that has no payment"
+            )
         else:
             _warn_of_silent_nodes(run, pending, owner)
-    _advance_payees(run, owner)
+    _show_peer_changes(run, owner, will_ask=not has_payment)
+    if not has_payment:
+        _advance_payees(run, owner)
+
+
+def _show_peer_changes(run: OfflineRun, owner: Owner, *, will_ask: bool) -> None:
+    """Show the other nodes' looser policies that wait, except those about which this run `will_ask` the owner."""
+    for change in changes_shown(run.node, run.premises.judge.budget_time(run.now)):
+        can, short = change.can or (), change.id[:16]
+        if not change.is_announced or (will_ask and "consent" in can):
+            continue
+        run.notices = [notice for notice in run.notices if notice.subject.hex() != change.id]
+        lines = list(change.lines)
+        if change.earliest_ms is not None:
+            lines.append(f"that is on {end_date(change.earliest_ms, in_utc=True)}")
+        if "consent" in can:
+            lines.append(f"it needs your consent: `assent approve {short}`")
+        if "cancel" in can:
+            lines.append(f"to stop it: run `assent refuse {short}` here, and import that answer before then")
+        owner.tell("\nWARNING: " + "\n  ".join(map(one_line, (*lines, *cancel_lines(change)))))
+
+
+def answer_with_cancellations(run: SignerRun) -> SignedMessage | None:
+    """Return an answer with the cancellations of a run that had no bundle, so that they need no further trip."""
+    headers = (header_of(outgoing.letter) for outgoing in run.sent)
+    sent = next((it for it in headers if it.kind in {Kind.POLICY_CONSENT, Kind.POLICY_ENDED}), None)
+    if sent is None:
+        return None
+    at_ms = run.now.wall_ms
+    header = replace(sent, sender=sent.addressee, wallet_id=NO_ID, expires_at_ms=at_ms + ROUND_TRIP_MS)
+    empty = OfflineRun(
+        run.premises, VerifiedBundle(header, Bundle(at_ms, (), ()), (), {}, BundledMembers.of(()))
+    )
+    empty.sent = list(run.sent)
+    return empty.answer()
 
 
 def _advance_payees(run: OfflineRun, owner: Owner) -> None:

@@ -166,9 +166,10 @@ def test_an_old_announcement_is_not_heard_again() -> None:
     world.seats["node2"].disk = [
         record for record in world.seats["node2"].disk if record.kind != "change-heard"
     ]
-    world.restart("node2")
     world.decide("node0", world.pending().terms.id, False)
-    world.advance(HOUR_MS)
+    world.restart("node2")
+    world.run(ms=100)
+    world.wait(7 * 24 * HOUR_MS + HOUR_MS)
     carry(world, "node2", Kind.POLICY_CHANGE, entry.letter)
     assert world.node("node2").policies.heard.heard == {}
     coordinator = world.identity("coord").public

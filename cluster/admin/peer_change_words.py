@@ -1,0 +1,32 @@
+"""Words what the owner of a node can do about another node's looser policy, besides answering it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.admin.pending import ChangeShown
+from cluster.errors import one_line
+from cluster.protocol.messages.states import ChangeState
+from policy.profile.profile import ANY_NODE
+
+__all__ = ["cancel_lines"]
+
+
+def cancel_lines(change: ChangeShown) -> Iterator[str]:
+    """Yield why a node's owner cannot cancel a peer's change, or cannot be sure how it stands."""
+    node = one_line(change.node)
+    if change.cancellers is None:
+        return
+    if not change.is_announced:
+        if change.state != ChangeState.CANCELLED:
+            yield f"{node} has not announced it lately, so it may have ended; look on that device"
+    elif change.state == ChangeState.CANCELLED:
+        yield f"you cancelled it, but {node} has not confirmed that yet; it does so once your answer reaches it"
+    elif "cancel" not in (change.can or ()):
+        yield f"this device cannot cancel it, because the policy of {node} does not allow that"
+        yield f"to stop it: cancel it on {one_line(' or '.join(change.cancellers))}"
+        yield (
+            f"if {node} may be stolen: freeze the wallet and suspend {node} (`assent pages lose-a-device-or-person`); "
+            "this device's own policy does not change"
+        )
+        yield f"to let every node cancel in future: add {ANY_NODE} to `change.cancel` in the policy of {node}"
