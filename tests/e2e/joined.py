@@ -49,8 +49,12 @@ class Devices:
         """Run `assent start` on the first device until it shows the invitation."""
         at = self.begin(self.host, "start", "--listen", f"127.0.0.1:{self.port}", *self.cost, *more)
         at.answer("called.*: ", self.host)
-        at.answer("How many devices.*: ", str(len(self.names)))
-        at.answer("agree to a payment.*: ", "")
+        if "tiers" not in more:
+            at.answer("How many devices.*: ", str(len(self.names)))
+            at.answer("agree to a payment.*: ", "")
+        elif "--small-up-to" not in more:
+            at.answer("Small payments go up to.*: ", "")
+            at.answer("must sign above.*: ", "")
         if self.treasurers:
             at.answer("How many treasurers.*: ", str(len(self.treasurers)))
         if "--rescue-to" not in more:

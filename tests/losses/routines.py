@@ -10,7 +10,7 @@ from e2e.joined import ASKED, COMMON, FRIEND, OWN
 from e2e.terminals import Terminal
 from losses.owners import DAY_S, HOUR_S, WAITS, Owners
 from losses.page import steps
-from losses.set_ups import SOLO
+from losses.set_ups import AMOUNTS, SOLO, TIERS
 from worlds.started import RESCUE
 
 PAGE = "lose-a-device-or-person"
@@ -46,9 +46,9 @@ def await_question(owners: Owners, name: str, request_id: str) -> None:
 
 
 def pay(owners: Owners) -> None:
-    """Move all coins to the new address. That takes 3 days for a couple without a partner, and otherwise no time."""
+    """Move all coins to the new address. That takes 3 days without a couple's partner or the tiers' signer."""
     request_payment(owners)
-    if owners.set_up.name == "couple" and owners.spare in owners.running:
+    if (owners.set_up.name, owners.spare in owners.running) in {("couple", True), ("tiers", False)}:
         wait_out(owners, 3 * DAY_S, lambda: owners.has_broadcast)
     owners.see_coins_reach(NEW_ADDRESS)
 
@@ -128,6 +128,8 @@ def move_phone_to_computer(owners: Owners) -> None:
     files = {name: str(home / name) for name in ("savings.json", "solo.yaml")}
     files["/media/key/assent.anchor"] = str(home / "anchor")
     owners.types(f"{recover} --words-file {home / 'words'}", "phone", **files)
+    if owners.set_up == TIERS:
+        new_policy = new_policy.replace("new solo", f"new tiers {' '.join(AMOUNTS)}")
     owners.types(new_policy, "phone", ADDRESS=RESCUE, **files)
     owners.types(set_policy, "phone", **files)
     owners.types(run, "phone")
@@ -137,5 +139,5 @@ def move_phone_to_computer(owners: Owners) -> None:
 
 def lose_first_device(owners: Owners, lost: str) -> None:
     owners.lose(lost)
-    if owners.set_up == SOLO:  # the shop's cells cover a "phone" that is a computer already
+    if owners.set_up in (SOLO, TIERS):  # the shop's cells cover a "phone" that is a computer already
         move_phone_to_computer(owners)

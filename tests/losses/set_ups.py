@@ -67,6 +67,9 @@ class SetUp:
 
 
 SOLO, COUPLE, SHOP = SetUp("solo"), SetUp("couple"), SetUp("shop")
+TIERS = SetUp("tiers")
+"""Its signer is a computer that is switched off here, and air-gapped in the matrix on the state machines."""
+AMOUNTS = ("--small-up-to", "100000sat", "--offline-above", "0.05btc", "--offline", "spare")
 COMPANY = SetUp("company", TREASURERS)
 LOCKED_COMPANY = SetUp("company", TREASURERS[:2], earlier=True)
 LOCKED_SHOP = SetUp("shop", earlier=True)
@@ -96,7 +99,7 @@ def make(set_up: SetUp, root: Path) -> Made:
     owners[devices.host].starts_as_release_2 = set_up.earlier
     rescue = () if set_up.earlier else ("--rescue-to", RESCUE)
     try:
-        address = devices.all_the_way("--set-up", set_up.name, *rescue)
+        address = devices.all_the_way("--set-up", set_up.name, *rescue, *(AMOUNTS if set_up == TIERS else ()))
         papers = {name: [owner.paper[str(n)] for n in range(1, 25)] for name, owner in owners.items()}
         return Made(set_up, root, address, {name: " ".join(words) for name, words in papers.items()})
     finally:

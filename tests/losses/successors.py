@@ -17,7 +17,7 @@ from losses.routines import (
     suspend,
     wait_out,
 )
-from losses.set_ups import COUPLE, SOLO
+from losses.set_ups import COUPLE, SOLO, TIERS
 from worlds.ports import free_port
 
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
@@ -37,7 +37,11 @@ def replace_node(owners: Owners, lost: str) -> None:
     suspend(owners, lost)
     propose_and_approve(owners, lost)
     is_partner = owners.set_up == COUPLE and not is_spare
-    wait_out(owners, (14 if is_partner else 2) * DAY_S, lambda: is_in_force(owners))
+    wait_out(
+        owners,
+        (14 if is_partner else 3 if owners.set_up == TIERS else 2) * DAY_S,
+        lambda: is_in_force(owners),
+    )
     owners.spare = SUCCESSOR if is_spare else owners.spare
     finish(owners)
     assert owners.types("policy show", SUCCESSOR)["digest"] == policy_digest
@@ -69,7 +73,7 @@ def propose_and_approve(owners: Owners, lost: str) -> None:
     replace, join = steps(PAGE, "A device is lost", 2)
     [approve] = steps(PAGE, "Approve a change", 1)
     host, is_first = owners.running[0], lost == owners.first
-    is_recovered = is_first and owners.set_up == SOLO
+    is_recovered = is_first and owners.set_up in (SOLO, TIERS)
     if is_recovered:
         replace = replace.replace("phone --lost", f"{host} {lost} --new-words --lost")
     else:

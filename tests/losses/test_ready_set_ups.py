@@ -20,13 +20,13 @@ from losses.payouts import (
     replace_first_device,
     rescue_without_first_device,
 )
-from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, SHOP, SOLO, Made, SetUp, make
+from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, SHOP, SOLO, TIERS, Made, SetUp, make
 from losses.successors import free_locked_shop, replace_node
 
 pytestmark = pytest.mark.slow
 
 Story = Callable[[Owners, str], None]
-READY = (SOLO, COUPLE, COMPANY, SHOP)
+READY = (SOLO, TIERS, COUPLE, COMPANY, SHOP)
 CELLS: list[tuple[SetUp, str, Story]] = [
     *((set_up, set_up.nodes[0], replace_first_device) for set_up in READY),
     *((set_up, set_up.nodes[0], rescue_without_first_device) for set_up in READY),

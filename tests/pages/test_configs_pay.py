@@ -21,7 +21,7 @@ from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 COIN = OutPoint(b"\x07" * 32, 0)
 ELSEWHERE = {"phone", "offline", "enterprise/base", *map(file_of, ENTERPRISE)}
-"""The files that need a real phone or air-gapped signer, or that the company's page pays under."""
+"""The files under which test_personal_configs.py or the company's page pays."""
 
 
 class Shipped(PolicedWorld):
