@@ -76,6 +76,11 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     lapsed: list[str] = []
 
 
+def is_blocked(approvals: Approvals | None) -> bool:
+    """Return True if every quorum needs a node that has refused the request."""
+    return bool(approvals and approvals.still and approvals.still.is_blocked)
+
+
 class BalanceUsed(Struct, frozen=True):
     """The balance by which a policy judged a request. If `is_lower_bound` is True, the real one may be higher."""
 
@@ -133,6 +138,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     balance: BalanceUsed | None = None
     channel_payment: InvoiceOrdered | None = None
     payment_progress: str | None = None  # of a channel payment: `sending`, `paid` or `failed`
+    may_cancel: bool = False  # all devices have one owner, and this is no rescue
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

@@ -1,4 +1,4 @@
-"""The warnings on every approval screen about a payee that somebody refused, and about a payment that repeats.
+"""The warnings on every approval screen about a request or payee that somebody refused, and about a payment that repeats.
 
 A device reads its own records first, and adds what the nodes' signed verdicts report. No decision depends on it.
 """
@@ -10,7 +10,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from cluster.admin.dates import local_date
+from cluster.admin.one_owner import has_one_owner
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.precedents import (
@@ -28,6 +31,7 @@ from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, people_in,
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Replies
+from policy.judging.tags import OWNER_NO
 from policy.profile.wording import place, sats
 from taproot import Spend, SpendOutput
 
@@ -70,8 +74,19 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     earlier += _open_alike(subject.spend, waiting, wall_ms)
     codes = {name: verdict.codes for name, verdict in ticket.votes.verdicts(wall_ms).items()}
     codes[node.roster.name_of(node.me)] = ticket.judgement.reports
-    screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms)
-    return [*screen.refusals(known.refused.to_show(subject, wall_ms)), *screen.repeats(earlier)]
+    screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms, _is_personal(node, subject))
+    stored = {record.party for record in known.refused.of_request(ticket.request_id)}
+    others = (entry for entry in node.roster.nodes if entry.identity != node.me)
+    refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
+    return [
+        *(screen.elsewhere(name, "this payment") for name in refusing),
+        *screen.refusals(known.refused.to_show(subject, wall_ms)),
+        *screen.repeats(earlier),
+    ]
+
+
+def _is_personal(node: Node, subject: Subject) -> bool:
+    return has_one_owner(node.judge.profiles.profile_for(subject.wallet.wallet_id), node.roster)
 
 
 def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
@@ -80,7 +95,8 @@ def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tup
     if not (known := list(refused.to_show(draft, now.wall_ms))):
         return ()
     reports = judge.judge(draft, Replies(refusals=refused.concerning(draft)), now).reports
-    screen = _Screen(draft.spend, node.roster, node.me, {node.roster.name_of(node.me): reports}, now.wall_ms)
+    codes = {node.roster.name_of(node.me): reports}
+    screen = _Screen(draft.spend, node.roster, node.me, codes, now.wall_ms, _is_personal(node, draft))
     return tuple(screen.refusals(known))
 
 
@@ -132,16 +148,29 @@ class _Screen:
     me: bytes
     codes: Mapping[str, Iterable[str]]
     wall_ms: int
+    has_one_owner: bool = False
+
+    def elsewhere(self, device: str, what: str) -> str:
+        if self.has_one_owner:
+            return f"REFUSED ELSEWHERE: you refused {what} on {device}"
+        return f"REFUSED ELSEWHERE: the owner of {device} refused {what}"
 
     def refusals(self, own: Iterable[PayeeRefused]) -> Iterator[str]:
         tellers: dict[PayeeRefused, list[str]] = {}
-        for name, codes in self.codes.items():
-            for refusal in refusals_in(codes)[:MAX_REFUSALS_TOLD]:
-                tellers.setdefault(refusal, []).append(name)
         known = list(own)
+        firsts = {self._undated(refusal): refusal for refusal in known}
+        for name, codes in self.codes.items():
+            told = refusals_in(codes)[:MAX_REFUSALS_TOLD]
+            for refusal in dict.fromkeys(firsts.setdefault(self._undated(one), one) for one in told):
+                tellers.setdefault(refusal, []).append(name)
         lines = [self._refusal(refusal, []) for refusal in most_telling(known, MAX_REFUSALS_TOLD)]
         lines += [self._refusal(refusal, names) for refusal, names in tellers.items() if refusal not in known]
         return filter(None, lines)
+
+    def _undated(self, refusal: PayeeRefused) -> PayeeRefused:
+        """Drop the date of an owner's refusal, which each node takes from the first verdict that it sees."""
+        is_owners = any(node.identity.startswith(refusal.party) for node in self.roster.nodes)
+        return replace(refusal, at_s=0) if is_owners else refusal
 
     def _refusal(self, refusal: PayeeRefused, tellers: list[str]) -> str:
         """Return the line about a refusal, or "" if a node's report names no payee of the spend or nobody known."""
@@ -155,7 +184,9 @@ class _Screen:
         who = "you" if party.identity == self.me else who
         more = f", and payments to {refusal.more} more of these payees," if refusal.more else ""
         what = f"{sats(refusal.sats)} to {self._payee(output)}{more}"
-        line = f"REFUSED BEFORE: {who} refused {what} at {local_date(1000 * refusal.at_s)}"
+        is_elsewhere = party.identity != self.me and roster.node(party.identity) and roster.node(self.me)
+        line = self.elsewhere(party.name, what) if is_elsewhere else f"REFUSED BEFORE: {who} refused {what}"
+        line += f" at {local_date(1000 * refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
         if until_ms > self.wall_ms and any(party.name in people_in(codes) for codes in self.codes.values()):

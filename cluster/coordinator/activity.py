@@ -11,6 +11,7 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
+from cluster.coordinator.refusals import RefusalKeeper
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import Message, encode
@@ -40,7 +41,10 @@ _VOTING_KINDS = frozenset({Kind.VERDICT, Kind.PERSON_SAYS, Kind.HELD_WORD})
 class ActivityHandler:
     """The part of the coordinator that sends `Activity` messages to nodes and clients."""
 
-    def __init__(self, roster: Roster, presence: Presence, jobs: Jobs, people: PeopleHandler) -> None:
+    def __init__(
+        self, roster: Roster, presence: Presence, jobs: Jobs, people: PeopleHandler, refusals: RefusalKeeper
+    ) -> None:
+        self._refusals = refusals
         self._has_several_clients = roster.has_had_several_clients
         self._presence = presence
         self._jobs = jobs
@@ -120,6 +124,7 @@ class ActivityHandler:
             self._schedule(job, (*job.nodes, job.client) if has_replies else job.nodes, now_ms)
         elif header.kind is Kind.HEARTBEAT:  # only nodes send these, one with each greeting
             if now_ms - self._hello_at_ms.get(header.sender, -MISSED_HELLO_MS) >= MISSED_HELLO_MS:
+                self._refusals.show_to(header.sender)
                 for job in self._jobs.open():
                     self._schedule(job, (header.sender,) if header.sender in job.nodes else (), now_ms)
             self._hello_at_ms[header.sender] = now_ms

@@ -23,6 +23,7 @@ from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
+from cluster.coordinator.refusals import RefusalKeeper
 from cluster.coordinator.relayed_tails import has_tail
 from cluster.coordinator.relays import (
     ClockForwarder,
@@ -130,7 +131,10 @@ class Coordinator:
         self._dealers = DealerChooser(self.board, identity)
         self._lies = LieWatch(self.board)
         self._closing = ClosingHandler(roster, self.presence, self.signing)
-        self._activity = ActivityHandler(roster, self.presence, self.signing.jobs, self.people)
+        self.refusals = RefusalKeeper(
+            roster, self.presence, self.signing.jobs, self.keygen.wallets, self.air_gapped
+        )
+        self._activity = ActivityHandler(roster, self.presence, self.signing.jobs, self.people, self.refusals)
         self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
         self.complaints = Complaints(roster)
         self.head = Head()
@@ -138,6 +142,7 @@ class Coordinator:
         self._known_wallets = 0
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
+        self.parts.add(self.refusals)
         self._route()
         self.parts.load_needed()
         for record, head in records.standing():
@@ -182,6 +187,7 @@ class Coordinator:
         """Record that the coordinator has started, and resend the messages of open requests and key generations."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
+        self.refusals.restore()
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
@@ -328,12 +334,12 @@ class Coordinator:
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
+            self.refusals.show_to(sender)
             self._freezes.greeted(sender, turn)
             self.running_freezes.greeted(sender)
             self.policies.greeted(sender, turn)
         self.presence.receive_clock(opened, turn.now.wall_ms)
         self._closing.observe(opened)
-        self._activity.observe(opened, turn)
         self.dispatch(opened, turn)
         if opened.header.kind is Kind.MEMBERS and self.roster.shares:
             self.signing.look_again()  # the sender may have caught up, and so complete a quorum
@@ -361,6 +367,8 @@ class Coordinator:
     def dispatch(self, message: Message, turn: Turn) -> None:
         """Pass a verified message to its handler. Unlike `receive`, this does not mark the sender as online."""
         kind = message.header.kind
+        self._activity.observe(message, turn)
+        self.refusals.note(message, turn)
         if kind not in SIGNING and kind not in self.parts.quiet:
             self._rest.disturb()
         if (receive := self.parts.receivers.get(kind)) is not None:

@@ -1,6 +1,6 @@
 """The coordinator's state for one request: the nodes' verdicts and nonces, its sessions, and who may sign.
 
-The nodes' replies are kept in memory only, and are requested again after a restart.
+The nodes' replies are requested again after a restart. Only `cluster.coordinator.refusals` stores some of them.
 """
 
 from __future__ import annotations
@@ -117,6 +117,7 @@ class Job:
     possible_since_ms: int | None = None
     held: dict[bytes, dict[bytes, Answered]] = field(default_factory=dict)
     told: dict[bytes, int] = field(default_factory=dict)
+    kept_verdicts: dict[bytes, int] = field(default_factory=dict)
     holds_until_ms: int | None = None
     withdrawn: bool = False
     is_sending: bool = False
@@ -174,9 +175,9 @@ class Job:
         ]
 
     def objections(self, now: Now) -> Activity | None:
-        """Return the verdicts that a signer must see before its wait for other nodes ends (`quorum.or_after`).
+        """Return the verdicts that a node must see before it signs, or None if there are none.
 
-        These are refusals, and reports of a wait that still runs. Return None if there are none or no node waits.
+        These are refusals, and reports of a wait for other nodes that still runs (`quorum.or_after`).
         """
         waits = {node: wait_in(verdict.codes) for node, (verdict, _) in self.verdicts.items()}
         objections = tuple(
@@ -185,7 +186,7 @@ class Job:
             if verdict.decision is Decision.REFUSE
             or ((wait := waits[node]) is not None and wait.left_ms and verdict.expires_at_ms >= now.wall_ms)
         )
-        if not objections or not any(waits.values()):
+        if not objections:
             return None
         return Activity((ActivityEntry(self.request_id, None, objections, (), None),), more=False)
 

@@ -80,9 +80,9 @@ def checks_for(ticket: Ticket) -> list[Check]:
 def required_number(ticket: Ticket) -> str:
     """Return the six-digit number that the owner must type to approve a request, or "" if none is needed.
 
-    It is needed if the policy asks for it, or if the owner rejected this request before.
+    It is needed if the policy asks for it, or if the owner rejected this transaction before.
     """
-    return request_number(ticket.request_id) if ticket.judgement.number or ticket.said_no else ""
+    return request_number(ticket.request_id) if ticket.judgement.number or ticket.is_rejected else ""
 
 
 def _payment_checks(spend: Spend) -> list[Check]:

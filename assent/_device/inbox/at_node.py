@@ -9,7 +9,7 @@ from assent._device.approvals import only_match, with_fingerprint
 from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent.node import Node
 from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown
+from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown, is_blocked
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 
@@ -34,11 +34,7 @@ class NodeInbox:
 
 def inbox_at_node(node: Node) -> NodeInbox:
     """Return everything that the owner of a running node can answer."""
-    pending = [
-        with_fingerprint(matter)
-        for matter in node.pending()
-        if not (isinstance(matter, RequestShown) and is_blocked(matter.approvals))
-    ]
+    pending = [with_fingerprint(matter) for matter in node.pending()]
     members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
@@ -52,11 +48,6 @@ def inbox_at_node(node: Node) -> NodeInbox:
 def is_open(proposal: ChangeShown | PayeeProposed) -> bool:
     """Return True if the owner can cancel a proposal, or if it is a looser policy that still waits."""
     return "cancel" in (proposal.can or ()) or (isinstance(proposal, ChangeShown) and proposal.is_announced)
-
-
-def is_blocked(approvals: Approvals | None) -> bool:
-    """Return True if every quorum needs a node that has refused the request."""
-    return bool(approvals and approvals.still and approvals.still.is_blocked)
 
 
 def _payees(node: Node) -> list[PayeeProposed]:

@@ -1,8 +1,8 @@
-"""A node's records of whom a refused or approved request paid. They outlast the request."""
+"""Records of whom a refused or approved request paid. They outlast the request."""
 
 from __future__ import annotations
 
-from cluster.protocol.messages.kinds import Bytes32, Count, Millis
+from cluster.protocol.messages.kinds import Bytes32, Count, Millis, SignedMessage
 from cluster.protocol.records.journal import Coin, Sats
 from cluster.protocol.records.log import Body
 
@@ -32,3 +32,10 @@ class ApprovalRecord(Body, frozen=True):
     spend_id: Bytes32
     outpoints: tuple[Coin, ...]
     payments: tuple[tuple[bytes, Sats], ...]
+
+
+class KeptVerdictRecord(Body, frozen=True):
+    """A coordinator's copy of a node's refusal, or of the verdict that took it back. A long `request` is left out."""
+
+    verdict: SignedMessage
+    request: SignedMessage | None

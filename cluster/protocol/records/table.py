@@ -113,7 +113,7 @@ from cluster.protocol.records.offline import (
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
-from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
+from cluster.protocol.records.precedents import ApprovalRecord, KeptVerdictRecord, RefusalRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -167,6 +167,7 @@ KINDS: dict[str, type[Body]] = {
     "person-said": ApproverReplyRecord,
     "refusal": RefusalRecord,
     "approval": ApprovalRecord,
+    "kept-verdict": KeptVerdictRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,
     "peer-refused": PeerRefusedRecord,

@@ -16,9 +16,10 @@ from cluster.protocol.requests.approvals import check_person_about, read_person,
 from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
+from policy.judging.tags import OWNER_NO
 from policy.quorum import RoleWait
 
-__all__ = ["Votes"]
+__all__ = ["Votes", "is_owners_refusal", "is_policy_refusal", "verdict_order"]
 
 
 @dataclass(slots=True)
@@ -72,7 +73,7 @@ class Votes:
         assert isinstance(verdict, Verdict)
         if verdict.spend_id != subject.spend_id:
             return  # it may refuse another member's invalid request that only claims this id
-        if name not in self._verdicts or _order(verdict) >= _order(self._verdicts[name]):
+        if name not in self._verdicts or verdict_order(verdict) >= verdict_order(self._verdicts[name]):
             self._verdicts[name] = verdict
 
     def _add_reply(self, signed: SignedMessage, subject: Subject, roster: Roster, wall_ms: int) -> None:
@@ -87,6 +88,16 @@ class Votes:
             self._replies[name] = reply
 
 
-def _order(verdict: Verdict) -> tuple[int, int, int]:
+def verdict_order(verdict: Verdict) -> tuple[int, int, int]:
     """Return a key that orders one node's verdicts from the oldest to the newest."""
     return verdict.lineage, verdict.chain_height, verdict.expires_at_ms
+
+
+def is_owners_refusal(verdict: Verdict) -> bool:
+    """Return True if a verdict refuses because the node's owner said no."""
+    return verdict.decision is Decision.REFUSE and OWNER_NO in verdict.codes
+
+
+def is_policy_refusal(verdict: Verdict) -> bool:
+    """Return True if a node's policy or owner refuses, and not merely because the request is invalid or has ended."""
+    return verdict.decision is Decision.REFUSE and any(code.startswith("policy-") for code in verdict.codes)

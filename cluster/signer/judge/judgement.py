@@ -116,13 +116,15 @@ class OwnerReply(Struct, frozen=True):
     """The node owner's approval or rejection of a spend, given at `at_ms` on the policy clock.
 
     `matched` is True if the owner entered the number shown on the requesting device. `unlocked` is True if the
-    reply came without the passphrase, after `assent unlock`.
+    reply came without the passphrase, after `assent unlock`. `is_contested` is True if this node has since learned
+    that another node's owner refused the spend.
     """
 
     yes: bool
     at_ms: int
     matched: bool = False
     unlocked: bool = False
+    is_contested: bool = False
 
 
 class PersonReply(Struct, frozen=True):

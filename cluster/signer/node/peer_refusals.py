@@ -11,10 +11,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.kinds import Decision, SignedMessage, Verdict
+from cluster.protocol.messages.kinds import SignedMessage, Verdict
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.requests.approvals import check_verdict_about
 from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.votes import is_policy_refusal
 
 
 def refusing_nodes(verdicts: Iterable[SignedMessage], subject: Subject) -> Iterator[bytes]:
@@ -24,8 +25,7 @@ def refusing_nodes(verdicts: Iterable[SignedMessage], subject: Subject) -> Itera
             message = check_verdict_about(signed, subject.wallet.charter, subject.request_id)
             verdict = message.body
             assert isinstance(verdict, Verdict)
-            is_refusal = verdict.decision is Decision.REFUSE and verdict.spend_id == subject.spend_id
-            if is_refusal and any(code.startswith("policy-") for code in verdict.codes):
+            if verdict.spend_id == subject.spend_id and is_policy_refusal(verdict):
                 yield message.header.sender
 
 

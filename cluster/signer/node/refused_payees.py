@@ -1,4 +1,4 @@
-"""The payees that each approver and the owner have refused, so that a new draft does not escape the refusal.
+"""The payees that each approver and each node's owner have refused, so that a new draft does not escape the refusal.
 
 Each party has a limit of its own. A refusal that still binds is never dropped for a newer one, or a client could
 push it out by provoking others. If all still bind, a further refusal covers every payee instead.
@@ -85,6 +85,11 @@ class RefusedPayees:
     def of_spend(self, party: bytes, spend_id: bytes) -> list[RefusalRecord]:
         """Return a party's records about the PSBTs of one transaction."""
         return [record for record in self._by_party.get(party, {}).values() if record.spend_id == spend_id]
+
+    def of_request(self, request_id: bytes) -> list[RefusalRecord]:
+        """Return the refusals of one request that were not taken back."""
+        records = (record for kept in self._by_party.values() for record in kept.values())
+        return [record for record in records if record.request_id == request_id and record.payments]
 
     def concerning(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
         """Return the refusals, however old, of any payee of a request."""

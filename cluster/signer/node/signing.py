@@ -24,9 +24,7 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.tails import VOTES_AIR_GAP
-from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.records.past import RecordLog
-from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -34,7 +32,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.closing import receive_close
 from cluster.signer.node.intake import Intake
 from cluster.signer.node.orders import Orders
-from cluster.signer.node.peer_refusals import refusing_nodes
+from cluster.signer.node.peer_votes import PeerVotes
 from cluster.signer.node.people import People
 from cluster.signer.node.ticket import State, Ticket
 from cluster.signer.node.tickets import Tickets
@@ -65,7 +63,6 @@ class SigningHandler:
         chain: RecordLog,
     ) -> None:
         self._roster = roster
-        self._me = me
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
@@ -73,6 +70,7 @@ class SigningHandler:
         self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
+        self._peer_votes = PeerVotes(roster, me, judge, wallets, self.tickets, self.verdicts, heads)
         self._people = People(roster, judge, self.tickets, self.verdicts)
 
     def receive(self, message: Message, turn: Turn) -> None:
@@ -127,30 +125,8 @@ class SigningHandler:
                 ticket.votes.air_gap = VOTES_AIR_GAP.get(activity)
 
     def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
-        """Keep the other nodes' verdicts on a request, and apply them if the policy waits for any of these nodes."""
-        ticket = self.tickets.whole.get(entry.request_id)
-        if ticket is None:
-            return
-        ticket.votes.add(entry, ticket.subject, self._roster, turn.now.wall_ms)
-        profile = self._judge.profiles.profile_for(ticket.wallet_id)
-        if profile is None or not profile.awaited_roles or not ticket.live:
-            return
-        self._store_refusals(entry, ticket.subject, profile.awaited_roles, turn)
-        for other in self.tickets.live():
-            is_held = self._heads.held(other.wallet_id) is not None
-            if other.subject.spend_id == ticket.subject.spend_id and not is_held:
-                self.verdicts.judge_after_votes(other, turn)
-
-    def _store_refusals(
-        self, entry: ActivityEntry, subject: Subject, awaited: frozenset[str], turn: Turn
-    ) -> None:
-        request_id, spend_id = subject.request_id, subject.spend_id
-        for identity in refusing_nodes(entry.verdicts, subject):
-            node = self._roster.node(identity)
-            unrefused = awaited - self.tickets.refusals.roles(spend_id, request_id)
-            if node is not None and identity != self._me and node.role in unrefused:
-                record = PeerRefusedRecord(turn.now.wall_ms, request_id, spend_id, identity, node.role)
-                turn.store(record, subject.wallet.wallet_id)
+        """Keep the other nodes' verdicts on a request, and store their refusals."""
+        self._peer_votes.receive(entry, turn)
 
     def votes(self, ticket: Ticket, wall_ms: int) -> Votes:
         """Return the votes on a request that coordinators have shown, with the replies that this node has stored."""

@@ -41,6 +41,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.node.vault import Batch
 from policy.judging.facts import ChainFacts
+from policy.judging.tags import OWNER_NO
 
 
 class State(StrEnum):
@@ -128,6 +129,11 @@ class Ticket:
     def live(self) -> bool:
         """True if the request can still be signed."""
         return self.state in {State.OPEN, State.MAY_BE_SIGNED}
+
+    @property
+    def is_rejected(self) -> bool:
+        """True if the owner said no, to this request or to an earlier one for its transaction."""
+        return self.said_no or OWNER_NO in self.judgement.codes
 
     def verdict_ends_at(self, wall_ms: int) -> int:
         """Return the expiry of a verdict issued at `wall_ms`."""

@@ -10,6 +10,8 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from msgspec import structs
+
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, stored_message
@@ -220,6 +222,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.refusals.roles(spend_id),
         )
         owner = reply.word if reply is not None and is_valid else None
+        if owner is not None and begun:  # the owner can no longer answer
+            owner = structs.replace(owner, is_contested=False)
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
         refusals = self.precedents.refused.concerning(ticket.subject)
         return Replies(owner, people, wait, peers, refusals, ticket.expires_at_ms if is_waiting else 0)
@@ -344,6 +348,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 self._waits.start(entry, self.live())
             case PeerRefusedRecord():
                 self.refusals.add(entry)
+            case RefusalRecord():
+                self._contest(entry, wallet_id)
             case NoticeRecord(request_id=request_id, text=text):
                 self._notified[request_id, text] = None
             # The record of an archived request is retained only for its address indexes.
@@ -435,6 +441,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             ticket.reopened = True
             self.reopen(ticket.request_id)
             self.forgive(ticket.letter.header.sender, ticket.request_id)
+
+    def _contest(self, entry: RefusalRecord, wallet_id: bytes) -> None:
+        reply = self.answers.get(entry.spend_id)
+        if reply and entry.payments and self._wallets[wallet_id].charter.participant(entry.party) is not None:
+            self.answers[entry.spend_id] = replace(
+                reply, word=structs.replace(reply.word, is_contested=reply.word.yes)
+            )
 
     def _closed(self, ticket: Ticket, entry: ClosedRecord) -> None:
         """End a request for good. A refused one keeps its state, so that the owner can still take back a rejection."""

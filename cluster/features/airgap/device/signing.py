@@ -45,14 +45,14 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         owner.tell(_age_text(ticket.judgement.role_wait))
     decision = ticket.judgement.decision
     lacks_chain = decision is Decision.WAIT and tags.CHAIN_QUORUM in ticket.judgement.codes
-    if (decision is not Decision.REFUSE and not lacks_chain) or ticket.said_no:
+    if (decision is not Decision.REFUSE and not lacks_chain) or ticket.is_rejected:
         _ask(run, ticket, owner)
     if ticket.live and ticket.judgement.approves:
         chosen = run.do(partial(_acceptable_quorums, run, ticket, quorums))
         if any(item.first is not None and _stored_signature(ticket, item) is None for item in chosen):
             chosen = _within_pool(run, ticket, chosen, owner)
         run.signed = _sign_quorums(run, ticket, chosen)
-    elif ticket.said_no:
+    elif ticket.is_rejected:
         owner.tell("Not signed, because you rejected it.")
     else:
         owner.tell("Not signed. This device's policy says:")

@@ -100,10 +100,13 @@ class AskingJudge(PolicyJudge):
         """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""
         judgement = super().judge(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
-        if not judgement.approves or (is_approved and self.vault.is_open):
+        is_contested = words.owner is not None and words.owner.is_contested
+        if not judgement.approves or (is_approved and self.vault.is_open and not is_contested):
             return judgement
         question = "the policy allows this without approval, but a phone always asks you"
-        if is_approved:
+        if is_contested:
+            question = "you approved this before this phone knew of a refusal on another device"
+        elif is_approved:
             question = "you approved this, but the key share has locked since; approve again to unlock it"
         waits = () if judgement.role_wait is None else judgement.reasons
         return replace(
