@@ -18,6 +18,13 @@ from assent.node import Node
 
 __all__ = ["approve", "clock", "pending", "refuse"]
 
+_out_option = click.option(
+    "--out",
+    type=click.Path(path_type=Path),
+    metavar="FOLDER",
+    help="On an air-gapped signer: the folder in which to write the answer (default: the current folder).",
+)
+
 
 @click.command()
 @common
@@ -60,6 +67,7 @@ def pending(call: Call, *, gatherer: str) -> None:
     ),
 )
 @person_rescue
+@_out_option
 @click.argument("subject", metavar="ID")
 def approve(
     call: Call,
@@ -71,6 +79,7 @@ def approve(
     words: str,
     accept_unreviewed: bool,
     gatherer: str,
+    out: Path | None,
 ) -> None:
     """Approve a payment, a payee, a wallet, or a change of policy or members.
 
@@ -82,15 +91,16 @@ def approve(
       assent approve 3f9a1c07
       assent approve 3f9a1c07 --number 42
     """
-    answer(call, Reply(subject, True, yes, number, words, accept_unreviewed, payee_files, gatherer))
+    answer(call, Reply(subject, True, yes, number, words, accept_unreviewed, payee_files, gatherer, out=out))
 
 
 @click.command()
 @common
 @passphrase_options
 @person_rescue
+@_out_option
 @click.argument("subject", metavar="ID")
-def refuse(call: Call, *, subject: str, gatherer: str) -> None:
+def refuse(call: Call, *, subject: str, out: Path | None, gatherer: str) -> None:
     """Reject a payment, a payee, a wallet, or a change of policy or members.
 
     ID is as for `assent approve`. Refusing this device's own proposal withdraws it. A running node needs no
@@ -100,7 +110,7 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
     Examples:
       assent refuse 3f9a1c07
     """
-    answer(call, Reply(subject, False, gatherer=gatherer))
+    answer(call, Reply(subject, False, out=out, gatherer=gatherer))
 
 
 @click.group()

@@ -83,6 +83,15 @@ __all__ = ["pay"]
     help="Keep the signing request open for 7 days, to leave time for an air-gapped signer.",
 )
 @click.option(
+    "--out",
+    type=click.Path(path_type=Path),
+    metavar="FOLDER",
+    help=(
+        "With --offline: ask for your approval here, write the signer's bundle to this folder, wait for its answer "
+        "there, and broadcast."
+    ),
+)
+@click.option(
     "--expires",
     metavar="DURATION",
     help="How long it may wait for approvals, such as 3d; at most 7d (default: 24h, or 7d if a policy delays it).",
@@ -129,6 +138,7 @@ def pay(
     max_fee: str | None,
     provider: str,
     offline: bool,
+    out: Path | None,
     expires: str | None,
     queue: bool,
     dry_run: bool,
@@ -163,6 +173,8 @@ def pay(
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
         order = _waiting(replace(order, intent=intending_of(intent, signs=sign_intent)), expires, queue=queue)
         options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
+        if out is not None:
+            call, wait_s = _for_round_trip(call, order, out), 0
     is_invoice = bool(provider or via) or max_fee is not None
     read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=is_invoice)
     if is_relayed(call):
@@ -187,7 +199,15 @@ def pay(
         if may_choose and (way := prefers_invoice(command, order, is_named=bool(wallet))) is not None:
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
         with _as_for_an_address(order) if is_link else nullcontext():
-            _pay_asked(call, command, order, asked, options, dry_run=dry_run)
+            _pay_asked(call, command, order, asked, options, out, dry_run=dry_run)
+
+
+def _for_round_trip(call: Call, order: Order, folder: Path) -> Call:
+    from assent.cli.offline.carrying import prepared
+
+    if not order.offline:
+        raise UsageError("--out is the folder for an air-gapped signer; add --offline", code="missing-option")
+    return prepared(call, folder)
 
 
 def _read_bill(
@@ -255,6 +275,7 @@ def _pay_asked(
     order: Order,
     asked: PayeeList,
     options: InvoiceOptions,
+    folder: Path | None,
     *,
     dry_run: bool,
 ) -> None:
@@ -262,7 +283,7 @@ def _pay_asked(
         call.output.talk(warning, Level.WARNING)
     if not asked.invoice:
         with _naming_forbidden(asked):
-            _pay_on_chain(call, command, order, dry_run=dry_run)
+            _pay_on_chain(call, command, order, folder, dry_run=dry_run)
     elif order.leaf or order.again or order.offline or order.life_ms or order.may_queue:
         raise UsageError(
             "give a Lightning invoice without --leaf, --offline, --again, --expires or --queue",
@@ -282,8 +303,14 @@ def _naming_forbidden(asked: PayeeList) -> Iterator[None]:
         raise
 
 
-def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
+def _pay_on_chain(
+    call: Call, command: PaymentCommand, order: Order, folder: Path | None, *, dry_run: bool
+) -> None:
     if dry_run:
         print_preview(call.output, preview_order(command, order))
+    elif folder is not None:
+        from assent.cli.offline.carrying import pay_by_folder
+
+        print_payment(call.output, pay_by_folder(call, command, order, folder))
     else:
         print_payment(call.output, pay_order(command, order))

@@ -25,7 +25,7 @@ from cluster.features.airgap.device.members import follow_links
 from cluster.features.airgap.device.round_trip import rejecting_bad_messages
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
 from cluster.features.airgap.protocol.bundled_members import BundledMembers
-from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
+from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answer, read_bundle
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import summary
@@ -34,7 +34,7 @@ from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
 from cluster.protocol.messages.members import Members
-from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
+from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome, Reserved
 from cluster.protocol.requests.drills import proves_alone
 from cluster.protocol.roster.roster import Roster
 
@@ -85,6 +85,7 @@ class ExportedBundle:
         acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
         concerns_nodes: True if any of these belongs to a change of nodes.
         statements: the oracles' coin statements, or None if the coordinator sought none for this signer.
+        approvers: the online nodes whose nonces it carries.
         cooldowns: how far the signer's own looser policies have waited.
     """
 
@@ -100,6 +101,7 @@ class ExportedBundle:
     concerns_nodes: bool = False
     statements: CarriedStatements | None = None
     cooldowns: tuple[Cooldown, ...] = ()
+    approvers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,6 +190,13 @@ def import_answer(
         progress(event)
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
+    # A node that does not approve yet, as after a restart, does not show the coordinator that its nonces are new.
+    if (
+        reply.outcome is Outcome.AWAITED
+        and reply.nodes == (relay.board.me,)
+        and _has_restarted(relay, message)
+    ):
+        reply = BundleReply(Outcome.NONCES_LOST)
     if reply.outcome is not Outcome.TAKEN:
         raise bundle_error(reply, relay.roster, is_import=True)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
@@ -255,6 +264,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         roster = board.roster
         header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
         accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
+        reports = [open_inner(signed, Kind.RESERVED) for signed in bundle.reserved]
         were_sought = request.request and reply.nodes
         statements = carried_statements(messages, reply.nodes[1:], roster) if were_sought else None
         cooldowns = carried_cooldowns(header, bundle, messages, relay)
@@ -282,7 +292,18 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         bool(dealings or acknowledgements or any(change.body.edits.wallets for change in changes)),
         statements,
         cooldowns,
+        tuple(roster.name_of(report.header.sender) for report in reports if _has_nonces(report)),
     )
+
+
+def _has_nonces(report: Message) -> bool:
+    return isinstance(report.body, Reserved) and report.body.entry is not None
+
+
+def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:
+    """Return True if this device's node opened its control socket after the answer's bundle was exported."""
+    socket, exported_ms = relay.datadir.control_socket, answered_date_ms(answer)
+    return exported_ms is not None and socket.exists() and socket.stat().st_mtime * 1000 > exported_ms
 
 
 def _unsigned_changes(board: Board, signer: bytes) -> list[Change]:

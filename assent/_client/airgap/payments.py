@@ -18,7 +18,7 @@ from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.protocol.records.payments import StopReason
 
-__all__ = ["RequestedAttempt", "find_wanted"]
+__all__ = ["RequestedAttempt", "find_wanted", "why_unwanted"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
                 continue
             [(payment_id, txid)] = requested
             state = refresh(wallet.ledger, payment_id)
-            if (error := _why_unwanted(state, txid)) is not None:
+            if (error := why_unwanted(state, txid)) is not None:
                 info = payment_info(wallet, state, state.payments[payment_id])
                 error.facts = {"payment": info, "outcome": outcome_of(info, was_broadcast=True)}
                 raise error
@@ -57,7 +57,8 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
     return None
 
 
-def _why_unwanted(state: PaymentState, txid: bytes) -> ClusterError | None:
+def why_unwanted(state: PaymentState, txid: bytes) -> ClusterError | None:
+    """Return the error that ends the round trip of a stopped attempt, or None if it is still wanted."""
     payment, attempt = state.owner(txid), state.attempt(txid)
     assert payment is not None and attempt is not None  # noqa: PT018
     if state.confirmations(payment) or state.graph.confirmations(txid) or attempt in state.intended(payment):

@@ -52,7 +52,12 @@ def show(call: Call, gatherer: str) -> None:
 
 def answer(call: Call, reply: Reply) -> None:
     """Approve or refuse an entry of this device's inbox."""
-    match device_kind(call, reply.gatherer):
+    kind = device_kind(call, reply.gatherer)
+    if reply.out is not None and kind != "signer":
+        raise UsageError(
+            "only an air-gapped signer writes its answer to a folder; leave out --out", code="wrong-role"
+        )
+    match kind:
         case "approver":
             from assent.cli.inbox import approver
 

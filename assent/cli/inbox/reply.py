@@ -29,6 +29,7 @@ class Reply(Struct, frozen=True):
     accept_unreviewed: bool = False
     payee_files: tuple[Path, ...] = ()
     gatherer: str = ""
+    out: Path | None = None
 
     def confirm(self, call: Call, found: Found[object], question: str) -> None:
         """Have an approval confirmed. Without a person to ask, the typed id must mean `found` beyond doubt."""

@@ -15,6 +15,7 @@ from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.member.screens import change_text
 from assent.cli.offline.prompts import OwnerPrompts
+from assent.cli.offline.removable_media import check_folder
 from assent.cli.offline.signing import check_not_refused, give_answer
 from assent.cli.offline.transfer import Giving, Taking, take
 from assent.cli.output import Output
@@ -71,7 +72,7 @@ def _bundled_text(output: Output, matter: RequestShown | WalletProposed, bundle:
     else:
         rows += [
             to_answer(matter.id, matter.expires_at_ms),
-            "  both write a file into the current folder, which an online device must import by then",
+            "  both write a file here or into `--out FOLDER`, which an online device must import by then",
             f"  for QR codes instead: `assent offline sign {one_line(shlex.quote(str(bundle)))} --qr`",
         ]
     return "\n".join(rows)
@@ -80,6 +81,8 @@ def _bundled_text(output: Output, matter: RequestShown | WalletProposed, bundle:
 def answer(call: Call, reply: Reply) -> None:
     """Store the owner's answer. An approval is always asked for at the terminal, as when a bundle is read."""
     output, datadir = call.output, call.locate(may_be_pending=True)
+    if reply.out is not None:
+        check_folder(reply.out)
     seed = call.unlock(datadir)
     with open_signer(datadir, lambda _: seed, output.report) as signer:
         inbox = SignerInbox(signer, output.report)
@@ -96,13 +99,13 @@ def answer(call: Call, reply: Reply) -> None:
     result, facts = None, {}
     if cancellation is not None:
         try:
-            facts = give_answer(call, Giving(), cancellation)
+            facts = give_answer(call, Giving(reply.out), cancellation)
         except ClusterError as error:
             output.talk(f"no answer was written: {one_line(str(error))}", Level.WARNING)
     if bundle is not None:
         try:
             result = _read_again(call, seed, bundle, rejects=not reply.approves)
-            approved, facts = result.state == "signed", give_answer(call, Giving(), result)
+            approved, facts = result.state == "signed", give_answer(call, Giving(reply.out), result)
         except ClusterError as error:
             if reply.approves:
                 raise

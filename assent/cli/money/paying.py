@@ -165,6 +165,6 @@ def _advising(call: Call, command: PaymentCommand) -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        if not call.output.given and command.is_stored:
+        if not call.output.given and command.is_stored and not call.output.interruption_advice:
             call.output.interruption_advice = f"nothing was undone; {command.advice()}"
         raise

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from assent.cli.offline.carry import carry
 from assent.cli.offline.exporting import export
 from assent.cli.offline.importing import take_answer
 from assent.cli.offline.members import members, suspend
@@ -11,10 +12,10 @@ from assent.cli.offline.show import address, backup, status
 from assent.cli.offline.signing import join, sign
 
 
-@click.group(commands=[export, sign, take_answer, join, address, backup, status, members, suspend])
+@click.group(commands=[carry, export, sign, take_answer, join, address, backup, status, members, suspend])
 def offline() -> None:
     """Sign with an air-gapped signer, by file or QR codes.
 
     Signing takes three steps: `export` on an online device, `sign` on the air-gapped signer, and `import` on the
-    online device. See `assent pages air-gapped-signer`.
+    online device. With a USB drive, `carry` takes both online steps. See `assent pages air-gapped-signer`.
     """

@@ -8,7 +8,17 @@ from pathlib import Path
 from cluster.errors import StateError
 from cluster.io.storage.files import move, sync
 
-__all__ = ["check_writable", "write"]
+__all__ = ["check_folder", "check_writable", "write"]
+
+
+def check_folder(folder: Path) -> None:
+    """Raise StateError unless files can be written into `folder`."""
+    if not folder.is_dir():
+        raise StateError(
+            f"{folder}: no such folder; check the path and that the drive is mounted", code="folder-missing"
+        )
+    if not os.access(folder, os.W_OK):
+        raise StateError(f"{folder}: the folder is not writable; choose another", code="not-writable")
 
 
 def check_writable(path: Path, beginning: bytes) -> None:
@@ -17,13 +27,7 @@ def check_writable(path: Path, beginning: bytes) -> None:
     An existing file may be overwritten only if it is a regular file that starts with the magic bytes
     `beginning`.
     """
-    if not path.parent.is_dir():
-        raise StateError(
-            f"{path.parent}: no such folder; check the path and that the drive is mounted",
-            code="folder-missing",
-        )
-    if not os.access(path.parent, os.W_OK):
-        raise StateError(f"{path.parent}: the folder is not writable; choose another", code="not-writable")
+    check_folder(path.parent)
     if not os.path.lexists(path):
         return
     if path.is_file() and not path.is_symlink():

@@ -12,8 +12,10 @@ from assent._device.policies.policies import warn_of_pitfalls
 from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.reviewing import read_payee_files
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
+from assent.cli.offline.removable_media import check_folder
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
@@ -75,11 +77,13 @@ def sign(
     the bundle as text. The command verifies it, asks for your approval, and writes an answer for `assent
     offline import`.
 
+    SOURCE may also be a folder. The command then finds this signer's bundle there, and writes the answer beside it.
+
     If the command is interrupted, run it again with the same bundle; it returns the same signatures.
 
     \b
     Examples:
-      assent offline sign /media/usb/to-cold-3fa85f64.bundle --out /media/usb
+      assent offline sign /media/usb
       assent offline sign --camera --qr
     """
     proposal = None
@@ -89,7 +93,14 @@ def sign(
         proposal = policy_proposal(texts, str(policy))
         warn_of_pitfalls(datadir, texts, call.output.report)
     payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network) if payee_files else ()
-    _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older, payees))
+    wishes = RunOptions(proposal, pool or 0, older, payees)
+    if (folder := folder_of_bundles(call, taking)) is None:
+        _read_and_answer(call, taking, giving, wishes)
+        return
+    if giving == Giving():
+        check_folder(folder)
+        giving = Giving(folder)
+    _answer(call, giving, bundle_in(call, folder), wishes)
 
 
 @click.command(short_help="Join a new or running wallet (air-gapped signer).")
@@ -164,6 +175,8 @@ def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, o
         if result.state == "signed":
             output.talk("Signed.", Level.APPROVAL)
         output.talk("Next, take the answer to an online device and run: assent offline import")
+        if result.request_id != NO_ID and giving.out is not None and giving.out.is_dir():
+            output.talk("A command that waits there for this drive imports it by itself.")
         suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
         facts |= give(
             call, giving, wrap(AnswerEnvelope(result.answer)), f"from-{result.signer}{suffix}.bundle"

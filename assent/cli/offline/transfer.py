@@ -87,7 +87,9 @@ def giving_options(command: Callable[..., None]) -> Callable[..., None]:
                 "--out and --page name the same file; use a different file for each",
                 code="conflicting-options",
             )
-        if out is not None and not out.is_dir():
+        if out is not None and out.is_dir():
+            removable_media.check_folder(out)
+        elif out is not None:
             removable_media.check_writable(out, MAGIC)
         if page is not None:
             removable_media.check_writable(page, BEGINNING.encode())

@@ -53,5 +53,5 @@ def _verbs(node: Node) -> list[Verb]:
 
 
 AIR_GAP = Controlled[Node](
-    "air gap", lambda node: ReserveHandler(node.signing, node.beats, node.policies), verbs=_verbs
+    "air gap", lambda node: ReserveHandler(node.signing, node.beats, node.policies, node.judge), verbs=_verbs
 )

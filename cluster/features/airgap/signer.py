@@ -11,6 +11,7 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Kind, OrderEntry, PolicyConsent
 from cluster.protocol.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
+from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.peer_changes import PeerChange
 from cluster.signer.node.policies import PolicyHandler
 from cluster.signer.node.signing import SigningHandler
@@ -26,8 +27,10 @@ class ReserveHandler(Part):
 
     kinds = frozenset({Kind.RESERVE})
 
-    def __init__(self, signing: SigningHandler, beats: BeatHandler, policies: PolicyHandler) -> None:
-        self._signing = signing
+    def __init__(
+        self, signing: SigningHandler, beats: BeatHandler, policies: PolicyHandler, judge: Judge
+    ) -> None:
+        self._signing, self._judge = signing, judge
         self._beats = beats
         self._policies, self._changes = policies, policies.heard
 
@@ -52,16 +55,18 @@ class ReserveHandler(Part):
             proposed = (ChangeSeen(key, age_ms, None) for key, age_ms in payees.ages_for(reserve.node, turn))
             changes = (*changes, *proposed)[:MAX_LISTED]
         turn.reply(
-            message, Kind.RESERVED, Reserved(reserve.node, self._entry(message, turn), furthest, changes)
+            message,
+            Kind.RESERVED,
+            Reserved(reserve.node, self._entry(message, reserve.node, turn), furthest, changes),
         )
 
-    def _entry(self, message: Message, turn: Turn) -> OrderEntry | None:
+    def _entry(self, message: Message, signer: bytes, turn: Turn) -> OrderEntry | None:
         """Return this node's approval and nonces for signing with an air-gapped signer, or None if it will not sign."""
         tickets, verdicts, coordinator = self._signing.tickets, self._signing.verdicts, message.header.sender
         ticket, holder = tickets.whole.get(message.header.request_id), reserved_for(coordinator)
         if ticket is None or not ticket.live or ticket.expires_at_ms <= turn.now.wall_ms:
             return None
-        if ticket.subject.is_channel_payment:
+        if ticket.subject.is_channel_payment or self._judge.suspensions.fault(signer, ticket.wallet_id):
             return None
         verdicts.judge_again(ticket, turn)
         if not ticket.judgement.approves:

@@ -23,7 +23,7 @@ from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Final, Header, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Header, Kind, SignedMessage
 from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import (
     MAX_LISTED,
@@ -43,6 +43,8 @@ from cluster.protocol.roster.roster import Roster
 
 PATIENCE_MS = 10_000
 """How long to wait for the online nodes' nonces, and the interval between retries after an answer is imported."""
+
+_ASK_AGAIN_MS = 1_000
 
 
 class OfflineHandler(Part):
@@ -298,14 +300,37 @@ class OfflineHandler(Part):
                 self._ask((round_trip.node,), round_trip, NO_ID, turn)
         dues = [round_trip.asked_at_ms + PATIENCE_MS for round_trip in partly_signed]
         dues += [job.oracles_due_ms(turn.now) or job.until_ms for job in self._bundle_jobs.values()]
+        dues += [
+            self._ask_latecomers(job, turn) for job in self._bundle_jobs.values() if self._latecomers(job)
+        ]
         return min(dues, default=None)
+
+    def _latecomers(self, bundle_job: BundleJob) -> list[bytes]:
+        """Return the nodes that an import needs and that may be starting. Only they can show that it came too late."""
+        round_trip = bundle_job.round_trip
+        if round_trip is None or bundle_job.ask.answer is None or round_trip.job.current is not None:
+            return []
+        verdicts = round_trip.job.verdicts.items()
+        unwilling = {node for node, given in verdicts if given[0].decision in (Decision.ASK, Decision.REFUSE)}
+        return [node for node in round_trip.awaited() if node not in unwilling | self.known.nodes]
+
+    def _ask_latecomers(self, bundle_job: BundleJob, turn: Turn) -> int:
+        """Ask those nodes for their nonces once a second, and return when that is next due."""
+        round_trip, now_ms = bundle_job.round_trip, turn.now.monotonic_ms
+        assert round_trip is not None  # it has latecomers
+        if now_ms >= round_trip.asked_at_ms + _ASK_AGAIN_MS:
+            round_trip.asked_at_ms = now_ms
+            for node in self._latecomers(bundle_job):
+                if self._presence.serves(node, now_ms):
+                    turn.send_about(round_trip.job, Kind.RESERVE, node, Reserve(round_trip.node))
+        return round_trip.asked_at_ms + _ASK_AGAIN_MS
 
     def _outcome(self, bundle_job: BundleJob, turn: Turn) -> BundleReply | None:
         round_trip = bundle_job.round_trip
         if round_trip is not None and round_trip.job.state != State.OPEN:
             return _end(round_trip.job.final)
         is_busy = bundle_job.asked - bundle_job.reserved.keys() or (
-            round_trip is not None and round_trip.job.current is not None
+            round_trip is not None and (round_trip.job.current is not None or self._latecomers(bundle_job))
         )
         if (is_busy and turn.now.monotonic_ms < bundle_job.until_ms) or bundle_job.oracles_due_ms(turn.now):
             return None

@@ -37,9 +37,14 @@ _NOT_YET = (
     partial(Waiting, code="awaiting-approval"),
     "too few approvals to export a bundle; waiting for the approval of one or more of: {who}",
 )
+_NO_QUORUM = (
+    "the approving nodes' policies accept no quorum with this signer now, so a round trip would not help; "
+    "`assent pending` says who must still act"
+)
 _HALF_SIGNED = (
     Waiting,
-    "the answer was imported; waiting for one or more of: {who}; run the same command again to resume",
+    "the answer was imported; waiting for one or more of: {who}, which can use it unless it has restarted or locked "
+    "since the export; run the same command again to resume",
 )
 
 
@@ -47,6 +52,8 @@ def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> Clus
     """Return the user-facing error for a failed export to, or import from, an air-gapped signer."""
     errors = _ERRORS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
     error, text = errors.get(reply.outcome, (PeerError, "unexpected reply from the coordinator"))
+    if reply.outcome is Outcome.AWAITED and not is_import and not reply.nodes:
+        text = _NO_QUORUM
     listed = f"; open: {', '.join(one.hex()[:16] for one in reply.open)}" if reply.open else ""
     return error(text.format(who=names(reply, roster) or "none", open=listed))
 

@@ -230,6 +230,7 @@ class OfflineRun(SignerRun):
         self.verdict: SignedMessage | None = None
         self.signed: list[SignedOffline] = []
         self.drilled: list[Drilled] = []
+        self._newer_run: OfflineRunRecord | None = None
 
     @property
     def said(self) -> list[Message]:
@@ -240,6 +241,8 @@ class OfflineRun(SignerRun):
     def check_age(self) -> None:
         """Raise UsageError if this bundle is outdated. That is so if this device has already processed a newer
         bundle for the same request, or any bundle that was created after this one expired.
+
+        Only a run that skips this check sets the device's date back.
         """
         header = self.brought.header
         same = [run for run in self._earlier_runs if run.request_id == header.request_id]
@@ -250,6 +253,12 @@ class OfflineRun(SignerRun):
                 "or pass --older if the earlier bundle was exported while the coordinator's clock was ahead",
                 code="bundle-outdated",
             )
+        self._newer_run = next((run for run in self._earlier_runs[-1:] if run.at_ms > self.now.wall_ms), None)
+
+    def _store_run(self, turn: Turn) -> None:
+        turn.store(OfflineRunRecord(turn.now.wall_ms, self.brought.header.request_id))
+        if self._newer_run is not None:  # the last record holds the device's date
+            turn.store(self._newer_run)
 
     def receive(self, message: Message) -> None:
         """Pass one of the bundle's messages to the node. Raise BadMessage if it is invalid."""
@@ -260,7 +269,7 @@ class OfflineRun(SignerRun):
     def answer(self) -> SignedMessage | None:
         """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
         header = self.brought.header
-        self.do(lambda turn: turn.store(OfflineRunRecord(turn.now.wall_ms, header.request_id)))
+        self.do(self._store_run)
         self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))
         self.do(self._send_members)
         *_, beat = (message for message in self.said if message.header.kind is Kind.HEARTBEAT)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Header, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Header, Heartbeat, Kind, SignedMessage
 from cluster.protocol.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
 from cluster.protocol.messages.statements import read_statement
 from cluster.protocol.requests.approvals import check_cluster, check_peer
@@ -75,6 +75,14 @@ def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAn
         if verdict.header.request_id != header.request_id:
             raise BadMessage("bundle-mixed", "the answer's verdict is for another request")
     return header, body, _open_contents(header, body.letters, ANSWER_KINDS)
+
+
+def answered_date_ms(signed: SignedMessage) -> int | None:
+    """Return the date of the bundle that an answer is for, which the signer took as its time. Raises BadMessage."""
+    answer = open_inner(signed, Kind.BUNDLE_ANSWER)
+    assert isinstance(answer.body, BundleAnswer)
+    bodies = (inner.body for inner in _open_contents(answer.header, answer.body.letters, ANSWER_KINDS))
+    return next((body.clock_ms for body in bodies if isinstance(body, Heartbeat)), None)
 
 
 def _open_contents(

@@ -1,0 +1,60 @@
+"""Find the bundle that an air-gapped signer should answer, in a folder that may also hold old and foreign ones."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from assent._device.airgap.choosing import unanswered_bundles
+from assent.cli.call import Call
+from assent.cli.offline.transfer import Taking, take
+from assent.events import Level
+from cluster.errors import ClusterError, UsageError, one_line
+from cluster.features.airgap.device.envelope import Content, unwrap
+from cluster.process.party import opened
+from cluster.protocol.messages.kinds import SignedMessage
+
+__all__ = ["bundle_in", "folder_of_bundles"]
+
+
+def folder_of_bundles(call: Call, taking: Taking) -> Path | None:
+    """Return SOURCE if it is one folder with bundle files, and has no images that make up a bundle."""
+    if len(taking.sources) != 1 or not _files(taking.sources[0]):
+        return None
+    with suppress(ClusterError):
+        take(call, taking)
+        return None
+    return taking.sources[0]
+
+
+def bundle_in(call: Call, folder: Path) -> SignedMessage:
+    """Return the folder's newest unanswered bundle for this signer. Raise UsageError if it has none."""
+    contents: list[Content] = []
+    faults: list[ClusterError] = []
+    for file in _files(folder):
+        try:
+            contents.append(unwrap(take(call, Taking((file,)))))
+        except ClusterError as error:
+            error.args = (f"{file}: {str(error).removeprefix(f'{file}: ')}",)
+            faults.append(error)
+    if not contents and faults:
+        raise faults[0]
+    for fault in faults:
+        call.output.talk(one_line(f"skipped {fault}"), Level.WARNING)
+    with opened(call.locate(may_be_pending=True), "node") as party:
+        me = party.part.identity
+    try:
+        newest, *older = unanswered_bundles(contents, me)
+    except UsageError as error:
+        raise UsageError(f"{folder}: {error}", code=error.code) from None
+    if older:
+        call.output.talk(f"This is the newest of {len(older) + 1} bundles; repeat the command for the next.")
+    return newest.bundle
+
+
+def _files(folder: Path) -> list[Path]:
+    with suppress(OSError):
+        return sorted(
+            file for file in folder.glob("[!.]*") if file.suffix.lower() == ".bundle" and file.is_file()
+        )
+    return []

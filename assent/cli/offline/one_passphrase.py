@@ -1,0 +1,33 @@
+"""Lets one command unlock this device's client and then its node, with a passphrase that is typed once."""
+
+from __future__ import annotations
+
+from assent.cli.call import Call
+from cluster.errors import WrongPassphrase
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import unseal_seed
+from cluster.protocol.keys.seed import Seed
+
+__all__ = ["OnePassphrase"]
+
+
+class OnePassphrase(Call, frozen=True):
+    """A call that keeps the passphrase until `forget`."""
+
+    @classmethod
+    def of(cls, call: Call) -> OnePassphrase:
+        """Return a call with the same options."""
+        return cls(call.output, call.datadir, call.network, call.passphrase)
+
+    def unlock(self, datadir: DataDir) -> Seed:
+        """Return the seed. Read the passphrase only if none is kept, or this data directory has another."""
+        if self.passphrase.kept:
+            try:
+                return unseal_seed(datadir, self.passphrase.kept[0])
+            except WrongPassphrase:
+                self.forget()
+        return self.keep_passphrase(datadir)
+
+    def forget(self) -> None:
+        """Drop the passphrase, so that whoever finds the waiting terminal cannot approve with it."""
+        self.passphrase.kept.clear()

@@ -1,0 +1,211 @@
+"""The online steps of a round trip in one command: approve, export, wait for the answer, and import it."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import click
+
+from assent._client.airgap.bundles import (
+    ExportedBundle,
+    ImportedAnswer,
+    SignedByOffline,
+    answered_request,
+    import_answer,
+)
+from assent._client.airgap.relay import Relay
+from assent._client.members.news import members_if_known
+from assent._device.airgap.trip_checks import export_request, obstacle, own_request
+from assent._device.approvals import approve_matter
+from assent.cli.inbox.rows import matter_rows
+from assent.cli.offline.exporting import describe_bundle
+from assent.cli.offline.folder import Folder
+from assent.cli.offline.one_passphrase import OnePassphrase
+from assent.cli.prompts import confirmed_by_user
+from assent.cli.request_rows import carry_rows, people_in
+from assent.events import Level
+from assent.node import Node, Signer
+from cluster.admin.pending import RequestShown
+from cluster.errors import ClusterError, NonceError, Refused, StateError, UsageError, Waiting, one_line
+from cluster.features.airgap.device.envelope import AnswerEnvelope, Content
+from cluster.process.lending import stored_token
+from cluster.protocol.requests.subject import request_number
+
+__all__ = ["RequestOver", "RoundTrip"]
+
+_LOOK_EVERY_S = 1.0
+_EXPORT_EVERY_S = 2.0
+
+
+class RequestOver(Exception):
+    """The request was signed or has ended without this round trip. The argument says how, as far as is known."""
+
+
+@dataclass(slots=True)
+class RoundTrip:
+    """One request's round trip through a folder. It stores nothing of its own, so it can be repeated at any point.
+
+    Attributes:
+        signers: the air-gapped signer's name, or nothing if there is only one.
+        resume: the command that resumes it.
+        is_requester: this command made the request, so the owner need not copy its number from one line to the next.
+        is_signed: says whether the requester has the signature, and raises if it no longer wants one.
+    """
+
+    call: OnePassphrase
+    relay: Relay
+    path: Path
+    request_id: bytes
+    signers: tuple[str, ...]
+    resume: str
+    is_requester: bool = False
+    is_signed: Callable[[], bool] = lambda: False
+    _said: set[str] = field(default_factory=set)
+    _looked_at: float = 0.0
+    _was_approved: bool = False
+
+    def run(self) -> SignedByOffline:
+        """Return the signed transaction. Raise RequestOver if the request ends in another way."""
+        folder, pattern = Folder(self.path, self.call.output.talk), "from-*.bundle"
+        self._check()
+        self._step(1, "approve the payment on this device")
+        self._approve()
+        result = folder.poll(pattern, self._import)
+        while not isinstance(result, SignedByOffline):
+            bundle = self._export()
+            self._step(2, f"write the bundle for {bundle.signer}")
+            describe_bundle(self.call, bundle)
+            file = folder.put(f"to-{bundle.signer}{self._suffix}", bundle.content)
+            self.call.output.talk(f"Wrote the bundle to {one_line(str(file))}.")
+            self._step(
+                3, f"take the drive to {bundle.signer}, run `assent offline sign FOLDER`, and bring it back"
+            )
+            self.call.output.talk(f"Waiting for the answer. After Ctrl-C, `{self.resume}` goes on from here.")
+            result = folder.wait(pattern, self._import, self._check)
+        return result
+
+    def remove_files(self) -> None:
+        """Delete this request's bundle and answer, so that the signer is not asked about it again."""
+        with suppress(OSError):
+            for start in ("to", "from"):
+                for file in self.path.glob(f"{start}-*{self._suffix}"):
+                    file.unlink()
+
+    @property
+    def _suffix(self) -> str:
+        return f"-{self.request_id.hex()[:8]}.bundle"
+
+    def _step(self, number: int, text: str) -> None:
+        self.call.output.talk(f"\nStep {number} of 4: {text}")
+
+    def _say_once(self, text: str) -> None:
+        if text not in self._said:
+            self._said.add(text)
+            self.call.output.talk(one_line(text), Level.WARNING)
+
+    def _own(self) -> RequestShown | None:
+        try:
+            return own_request(self.relay.datadir, self.request_id.hex())
+        except ClusterError:
+            if Node(self.relay.datadir).is_running():
+                raise
+        raise StateError(
+            "this device's node has stopped, so it cannot use the answer to an earlier bundle; before you go to "
+            f"the signer, start it with `assent run`, and run `{self.resume}`",
+            code="not-running",
+        )
+
+    def _check(self) -> None:
+        if time.monotonic() < self._looked_at + _LOOK_EVERY_S:
+            return
+        self._looked_at = time.monotonic()
+        if self.is_signed():
+            raise RequestOver("this request is already signed")
+        if (request := self._own()) is None:
+            return
+        if request.state in ("final", "closed"):
+            raise RequestOver(obstacle(self.relay.datadir, request))
+        if self._was_approved and (cause := obstacle(self.relay.datadir, request)):
+            raise Refused(f"the round trip has ended: {cause}", code="refused-by-nodes")
+        if request.approvals and request.approvals.refused:
+            self._say_once(
+                f"refused on {', '.join(request.approvals.refused)}; `assent cancel` stops the payment"
+            )
+
+    def _approve(self) -> None:
+        """Ask for the owner's approval if the node waits for it. A script gives it with `assent approve`."""
+        request, node = self._own(), Node(self.relay.datadir)
+        if request is not None and not obstacle(node.datadir, request):
+            if sys.stdin.isatty() and any(matter.id == request.id for matter in node.pending()):
+                self._ask_owner(node, request)
+                request = self._own() or request
+            if request.decision == "approve" and not self._was_approved:
+                self.call.output.talk("This device approves.", Level.APPROVAL)
+                self._was_approved = True
+        self.call.forget()
+
+    def _ask_owner(self, node: Node, request: RequestShown) -> None:
+        advice = carry_rows(request, request.approvals)[:1]
+        for text, level in matter_rows(request, people_in(members_if_known(node.datadir))):
+            if text not in advice and not (self.is_requester and text.startswith("  number: ")):
+                self.call.output.talk(text, level)
+        if not confirmed_by_user("Approve? Type yes"):
+            raise Refused(
+                f"not approved, and the payment still waits; `assent cancel {request.id[:16]}` stops it",
+                code="not-confirmed",
+            )
+        number = request_number(self.request_id) if self.is_requester else ""
+        if request.number and not number:
+            number = click.prompt("Number shown on the requesting device", err=True).strip()
+        approve_matter(
+            node, request, number, get_token=lambda: stored_token(node.datadir), get_signer=self._owner_signer
+        )
+
+    def _owner_signer(self) -> Signer:
+        seed = self.call.unlock(self.relay.datadir)
+        identity = seed.keys(self.relay.datadir.network).identity()
+        seed.wipe()
+        return identity.sign
+
+    def _export(self) -> ExportedBundle:
+        """Export the bundle as soon as enough online nodes approve."""
+        while True:
+            self._approve()
+            try:
+                return export_request(self.relay, self.signers, self.request_id.hex())
+            except Waiting as waiting:
+                request = self._own()
+                if request is not None and obstacle(self.relay.datadir, request):
+                    raise Refused(str(waiting), code="refused-by-nodes") from None
+                self._say_once(str(waiting))
+                if self.is_requester:
+                    self._say_once(f"  verification number: {request_number(self.request_id)}")
+            except UsageError as error:
+                if error.code in ("already-signed", "unknown-id"):
+                    raise RequestOver(str(error)) from None
+                if error.code == "missing-option":
+                    error.args = (f"{error}; add that to `{self.resume}`",)
+                raise
+            time.sleep(_EXPORT_EVERY_S)
+            self._check()
+
+    def _import(self, content: Content) -> SignedByOffline | ClusterError | None:
+        """Import this request's answer. Return the error if the trip may have to be repeated with a new bundle."""
+        if not isinstance(content, AnswerEnvelope) or (answered := answered_request(content.answer)) is None:
+            return None
+        if answered != self.request_id:
+            raise UsageError(f"it answers another request, {answered.hex()[:16]}", code="wrong-request")
+        self.is_signed()  # it raises if the payment was withdrawn a moment ago
+        self._step(4, "import the answer, and finish the payment")
+        try:
+            result = import_answer(self.relay, content.answer, self.call.output.report)
+        except (NonceError, Waiting) as error:
+            cause = one_line(str(error)).rpartition("; ")[0]
+            self.call.output.talk(f"{cause}; a new bundle follows", Level.WARNING)
+            return error
+        return result.signed if isinstance(result, ImportedAnswer) else None
