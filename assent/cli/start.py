@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+from pathlib import Path
+
 import click
 
 from assent._device.joining.prepare import setup_datadir
+from assent._device.joining.relay import air_gapped_names
 from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
 from assent._device.phone.access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.joining.through_folder import FolderOwner
+from assent.cli.offline.folder_relay import out_option
+from cluster.errors import UsageError
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER
 from cluster.features.pairing.protocol.planning import LEAST_TREASURERS, SET_UPS
+from cluster.features.pairing.protocol.tiers import TIERS
 
 __all__ = ["start"]
 
@@ -90,6 +98,7 @@ __all__ = ["start"]
     metavar="AMOUNT",
     help="With --set-up tiers: above this the air-gapped signer must sign, such as 0.1btc (default: ask).",
 )
+@out_option
 @phone_options
 @click.option(
     "--kdf-memory",
@@ -113,6 +122,7 @@ def start(
     offline: tuple[str, ...],
     small_up_to: str,
     offline_above: str,
+    out: Path | None,
     phones: PhoneOptions,
     kdf_memory: int | None,
 ) -> None:
@@ -140,12 +150,25 @@ def start(
         small_up_to, offline_above,
     )  # fmt: skip
     options.check(network)  # before the phone options, which may prompt
-    coordinator = setup_datadir(call.datadir, network).beside("coordinator")
-    gateway = phones.choose(call.output, network, stored_gateway(coordinator))
-    result = start_wallet(
-        call.datadir, network, options, owner, call.output.report, gateway=gateway, kdf_memory_mib=kdf_memory
-    )
+    datadir = setup_datadir(call.datadir, network)
+    carrier = None if out is None else FolderOwner(call, datadir, out)
+    if carrier and not (offline or set_up == TIERS or air_gapped_names(datadir)):
+        raise UsageError("--out is for an air-gapped signer; name it with --offline", code="missing-option")
+    gateway = phones.choose(call.output, network, stored_gateway(datadir.beside("coordinator")))
+    report = (carrier or call.output).report
+    with carrier.relay if carrier else nullcontext():
+        result = start_wallet(
+            call.datadir,
+            network,
+            options,
+            carrier or owner,
+            report,
+            gateway=gateway,
+            kdf_memory_mib=kdf_memory,
+        )
     show_wallet(call.output, result)
+    if carrier:
+        carrier.finish()
     if result.set_up == "shop":
         from assent.cli.till import offer_till
 

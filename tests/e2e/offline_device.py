@@ -45,6 +45,7 @@ class Safe:
 
 
 def joins(safe):
+    """Join file by file in 15 crossings, as a script for release 0.13 does."""
     devices = safe.devices
     devices.start("--offline", "offline")
     safe.export()
@@ -52,16 +53,16 @@ def joins(safe):
     at.answer("called.*: ", "")
     safe.owner.sets_up(at)
     devices.join("phone")
-    safe.step(at, "step 1 of 4")
-    safe.step(safe.reads("join"), "step 2 of 4")
+    safe.step(at, "Step 2 of 12")
+    safe.step(safe.reads("join"), "Step 4 of 12")
     at = safe.reads("join")
     at.see("only on this one")
     at.kill()
     safe.export()
     at = safe.reads("join")
     devices.compare()
-    safe.step(at, "step 3 of 4")
-    for says in ("step 4 of 4", "step 1 of 3", "step 2 of 3", "step 3 of 3"):
+    safe.step(at, "Step 6 of 12")
+    for says in ("Extra step", "Step 8 of 12", "Step 10 of 12", "Step 12 of 12"):
         safe.step(safe.reads("join"), says)
     safe.reads("join")
     [address] = devices.addresses()

@@ -86,7 +86,7 @@ def pairs(carrier, inviter, device, holders=3):
     at = carrier.types(device, "offline", "join", carrier.there, "--out", carrier.back, *QUICK)
     Person(carrier.cluster.root, device).sets_up(at)
     for step in (1, 2):
-        at.see(f"step {step} of 3")
+        at.see(f"Step {2 * step} of 6")
         assert at.end() == 0, at.screen
         assert carrier.hand_in()["state"] == "joining"
         at = carrier.reads(device, "join")

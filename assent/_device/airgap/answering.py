@@ -8,7 +8,7 @@ from typing import ClassVar, Literal
 
 from assent._device.airgap.kept_bundles import keep_bundle
 from assent._device.airgap.signer import AirGappedSigner
-from assent._device.joining.air_gapped import participant_file
+from assent._device.joining.openings import delete_openings
 from assent._device.policies.profile_files import profile_of
 from assent._device.setup_progress import Progress as PairingProgress
 from assent._device.setup_progress import delete_progress, load_progress
@@ -29,7 +29,7 @@ from cluster.protocol.members.describing import lines
 from cluster.protocol.members.history import History
 from cluster.protocol.members.thefts import deposit_warning
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet, finished
@@ -153,12 +153,21 @@ def answer_bundle(
             finally:
                 _report_changes(run, progress)
             signer.refresh_backups(progress)
+            if wishes.is_joining and len(complete) == len(run.node.keygen.wallets):
+                complete = _without_newest(complete, run)
             new = (wallet for key, wallet in run.node.keygen.wallets.items() if key not in complete)
             addresses = _finish_pairing(party.datadir, new, run.node.members.board.history, progress)
     state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
     )
+
+
+def _without_newest(complete: Mapping[bytes, Wallet], run: OfflineRun) -> dict[bytes, Wallet]:
+    """Leave out the newest wallet if the bundle ends its set-up, so that reading it again shows the address again."""
+    kinds = {message.header.kind for message in run.brought.letters}
+    is_end = Kind.KEYGEN_FINAL in kinds and kinds.isdisjoint({Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START})
+    return dict(list(complete.items())[: -1 if is_end else None])
 
 
 def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> None:
@@ -228,5 +237,5 @@ def _finish_pairing(
             progress(WalletReady(wallet.charter.name, address))
     if complete:
         delete_progress(datadir, "node")
-        participant_file(datadir).unlink(missing_ok=True)
+        delete_openings(datadir)
     return addresses

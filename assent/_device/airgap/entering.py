@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._device.joining.air_gapped import StoredOpening, load_opening, store_opening
+from assent._device.joining.openings import StoredOpening, load_opening, store_opening
 from assent._device.joining.prepare import begin_setup, setup_datadir
 from assent._device.members.codes import compare
 from assent._device.members.entering import Applicant, NewcomerOwner, applicant_at, offered
@@ -43,14 +43,13 @@ __all__ = ["InvitationAnswer", "answer_invitation"]
 
 @dataclass(frozen=True, slots=True)
 class InvitationAnswer:
-    """The message to carry back to the inviter, after `step` of three.
+    """The message to carry back to the inviter.
 
     `applicant` is set once this device has agreed, and `refusal` if its owner has rejected the code or the terms.
     """
 
     name: str
     message: bytes
-    step: int
     applicant: Applicant | None = None
     refusal: ClusterError | None = None
 
@@ -79,8 +78,7 @@ def answer_invitation(
         finally:
             seed.wipe()
     applicant = applicant_at(datadir) if newcomer.is_confirmed and refusal is None else None
-    step = 1 + bool(heard.plan) + bool(heard.opening)
-    return InvitationAnswer(welcome.seats[0].name, message, step, applicant, refusal)
+    return InvitationAnswer(welcome.seats[0].name, message, applicant, refusal)
 
 
 def _restored(datadir: DataDir, keys: Keys, bundle: InvitationEnvelope, heard: InviterMessage) -> Newcomer:

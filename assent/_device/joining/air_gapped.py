@@ -1,59 +1,79 @@
-"""Pair an air-gapped signer with the other devices of a new wallet, using files that are carried back and
-forth.
-
-Each device commits to 32 secret random bytes, called its opening. It reveals them only after receiving the plan
-(the proposed roster, charter and policies).
-
-An air-gapped signer may be switched off between files, so it must store its opening, encrypted. It reveals the
-opening only for the first plan that it receives.
-"""
+"""Pair an air-gapped signer with the other devices of a new wallet, one bundle at a time."""
 
 from __future__ import annotations
 
-import os
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import ClassVar
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._device.joining.device import Device
-from assent._device.joining.events import NameInUse, OwnCode, PlanRejected, RoundTripDone, event_of
+from assent._device.joining.events import InvitedBy, NameInUse, OwnCode, PlanRejected, event_of
+from assent._device.joining.openings import Openings, StoredOpening, participant_file
 from assent._device.joining.owner import Owner, compare_codes
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.setup_progress import Progress, store_progress
+from assent.events import Event, Level
 from assent.events import Progress as Report
-from cluster.errors import ConfigError, StateError, UsageError
+from cluster.errors import ConfigError, UsageError
 from cluster.features.airgap.device.envelope import ServerEnvelope
 from cluster.features.pairing.protocol.messages import ServerReply
 from cluster.features.pairing.protocol.pairing import (
     Abort,
     Accept,
     Compare,
+    DevicesPresent,
     Done,
     Pairing,
     Send,
     check_name,
     check_network,
 )
-from cluster.features.pairing.protocol.participant import NameTaken, PairingOver, Participant
-from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.features.pairing.protocol.participant import NameTaken, Participant
+from cluster.features.pairing.protocol.plan import CheckedPlan, Plan, commitment
 from cluster.io.settings.files import profile_of_text
-from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.files import read_private, write_private
-from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.types import Bytes32
+from cluster.protocol.messages.codec import decode
 from cluster.signer.node.vault import Vault
 from policy.linting.offline import offline
 
-__all__ = [
-    "PairingAnswer",
-    "StoredOpening",
-    "answer_pairing",
-    "load_opening",
-    "participant_file",
-    "store_opening",
-]
+__all__ = ["AnotherPairing", "AnsweredBefore", "EarlyCode", "PairingAnswer", "answer_pairing"]
+
+_RESTARTS = frozenset({"other-plan", "began-anew", "words-differ"})
+"""The server's error codes after which a device must commit again."""
+
+
+class EarlyCode(Event, frozen=True):
+    """The signer's words, which the other devices ask for once they have its opening. It asks for `asked` later."""
+
+    common: tuple[str, ...]
+    own: tuple[str, ...]
+    asked: tuple[str, ...]
+
+    def describe(self) -> str:
+        return (
+            "\nWrite these down. The other devices ask for them once they have this answer:\n\n"
+            f"    words that every screen must show:  {' '.join(self.common)}\n"
+            f"    this device's confirmation code:    {' '.join(self.own)}\n\n"
+            f"Bring back the confirmation code shown on {' and on '.join(self.asked)}."
+        )
+
+
+class AnsweredBefore(Event, frozen=True):
+    """A bundle told the signer nothing new."""
+
+    def describe(self) -> str:
+        return "this bundle brings nothing new, so the last answer is repeated"
+
+
+class AnotherPairing(Event, frozen=True):
+    """A bundle begins a pairing, although the signer has the plan of an earlier one."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        return "this bundle begins another set-up; if it is the wrong one, read the right one, and nothing is lost"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,38 +82,8 @@ class PairingAnswer:
 
     name: str
     message: bytes
-
-
-class StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The secret random value that an air-gapped signer committed to during pairing, as stored on disk.
-
-    `sealed` is the encrypted value, and `meeting` is the pairing's id. `heard` is the server's message with the
-    proposed roster, charter and policies. The value must never be revealed for any other proposal.
-    """
-
-    meeting: Bytes32
-    sealed: bytes
-    heard: bytes = b""
-
-
-def participant_file(datadir: DataDir) -> Path:
-    """Return the path of the file where an air-gapped signer keeps its secret random value during pairing."""
-    return datadir.path / "joining-seat"
-
-
-def load_opening(datadir: DataDir, meeting: bytes) -> StoredOpening | None:
-    """Return what this device has stored for the pairing or invitation with this id, or None."""
-    file = participant_file(datadir)
-    try:
-        stored = decode(read_private(file), StoredOpening) if file.exists() else None
-    except ValueError as error:
-        raise StateError(f"{file} is malformed: {error}", code="malformed-progress") from None
-    return stored if stored is not None and stored.meeting == meeting else None
-
-
-def store_opening(datadir: DataDir, stored: StoredOpening) -> None:
-    """Replace what this device has stored for any pairing or invitation."""
-    write_private(participant_file(datadir), encode(stored))
+    network: str
+    is_rejected: bool
 
 
 def answer_pairing(
@@ -103,8 +93,13 @@ def answer_pairing(
     owner: Owner,
     report: Report,
     kdf_memory_mib: int | None = None,
+    *,
+    takes_name: bool = False,
 ) -> PairingAnswer:
-    """Answer one bundle from the pairing server, first creating this device's seed and data directory if needed."""
+    """Answer one bundle from the pairing server, first creating this device's seed and data directory if needed.
+
+    With `takes_name`, a new device is not asked for its name if the bundle has it.
+    """
     try:
         state = decode(bundle.heard, ServerReply)
     except ValueError:
@@ -114,11 +109,32 @@ def answer_pairing(
         ) from None
     check_network(state.network, network)
     datadir = setup_datadir(root, state.network)
+    if state.plan and not participant_file(datadir).exists():
+        raise _foreign_plan()
     with begin_setup(datadir, "join", owner):
-        name = device_name(datadir, owner, "" if "offline" in state.names else "offline")
+        expected = _expected_name(state)
+        if expected and takes_name and not datadir.seed_file.exists():
+            name = expected
+            report(InvitedBy("", state.network))
+        else:
+            name = device_name(datadir, owner, expected or ("" if "offline" in state.names else "offline"))
         device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
-        message = _RoundTrip(device, back_up_seed(device, progress, owner), bundle, owner, report).answer()
-    return PairingAnswer(device.name, message)
+        return _RoundTrip(device, back_up_seed(device, progress, owner), bundle, owner, report).answer()
+
+
+def _expected_name(state: ServerReply) -> str:
+    """Return the name that the first device gives its only air-gapped signer, unless it could pass for a code."""
+    with suppress(UsageError):
+        if not state.trouble and state.who not in state.names:
+            return check_name(state.who)
+    return ""
+
+
+def _foreign_plan() -> UsageError:
+    return UsageError(
+        "this bundle is from another set-up, or for another device; bring the one that `assent start` is waiting with",
+        code="other-pairing",
+    )
 
 
 class _RoundTrip:
@@ -129,30 +145,57 @@ class _RoundTrip:
     ) -> None:
         self._device, self._bundle, self._owner, self._report = device, bundle, owner, report
         keys = device.seed.keys(device.datadir.network)
-        self._vault = Vault(keys.secrets, keys.sealing_key())
-        self._progress = progress
-        self._opening = load_opening(device.datadir, bundle.meeting) or self._new_opening()
+        self._openings = Openings(device.datadir, Vault(keys.secrets, keys.sealing_key()))
+        self._progress, self._state = progress, decode(bundle.heard, ServerReply)
+        self._opening = self._choose_opening()
 
-    def answer(self) -> bytes:
+    def answer(self) -> PairingAnswer:
         """Return the answer for the pairing server, after saving the state that the next bundle will need."""
+        earlier = self._restore().participant.send() if self._opening.heard else b""
         pairing = self._receive()
         participant = pairing.participant
         if participant.yes and participant.words is not None and participant.missing:
             self._report(OwnCode(participant.own))
-        try:
-            message = self._run(pairing)
-        except PairingOver:
-            if self._opening.heard:
-                self._opening = self._new_opening()
-            pairing = self._restore()
-            message = self._run(pairing)
-        participant = pairing.participant
-        steps_done = 1 + (participant.read is not None) + bool(participant.yes) + participant.kept
-        self._report(PlanRejected() if pairing.is_rejected else RoundTripDone(steps_done))
-        return message
+        message = self._run(pairing)
+        if message == earlier:
+            self._report(AnsweredBefore())
+        if pairing.is_rejected:
+            self._report(PlanRejected())
+        elif not participant.yes and (plan := participant.read) and (words := participant.early_words()):
+            asked = tuple(plan.seats[index].name for index in plan.asked)
+            self._report(EarlyCode(words.common, words.own[plan.place], asked))
+        return PairingAnswer(self._device.name, message, self._state.network, pairing.is_rejected)
+
+    def _choose_opening(self) -> StoredOpening:
+        """Return the opening that the bundle concerns. Raise UsageError if it concerns neither."""
+        revealed, state = self._openings.revealed(), self._state
+        is_same = revealed and revealed.meeting == self._bundle.meeting and state.trouble not in _RESTARTS
+        if revealed and is_same and self._fits_plan(revealed):
+            return revealed
+        if self._progress.accepted:
+            raise UsageError(
+                "this device has already joined a wallet, and this bundle is from another pairing",
+                code="already-paired",
+            )
+        unrevealed = self._openings.unrevealed()
+        if not self._fits_plan(unrevealed):
+            raise _foreign_plan()
+        if revealed and not state.plan:
+            self._report(AnotherPairing())
+        self._progress = replace(self._progress, agreed=None)  # stored only when a plan arrives
+        return unrevealed
+
+    def _fits_plan(self, stored: StoredOpening) -> bool:
+        """Return False if the bundle has a readable plan without the commitment to this opening."""
+        own = commitment(self._device.me.part.identity, self._openings.value(stored))
+        with suppress(ValueError):
+            return own in decode(self._state.plan, Plan).commitments
+        return True
 
     def _receive(self) -> Pairing:
         pairing = self._restore()
+        if self._state.trouble in _RESTARTS:
+            return pairing
         try:
             pairing.receive(self._bundle.heard)
         except NameTaken as error:
@@ -173,11 +216,14 @@ class _RoundTrip:
             if step.store is not None:
                 self._store(step.store)
             for notice in step.notices:
-                self._report(event_of(notice))
+                if not isinstance(
+                    notice, DevicesPresent
+                ):  # out of date, and it would count this device as missing
+                    self._report(event_of(notice))
             match step.action:
                 case Send(message) | Done(_, message):
                     if pairing.participant.read is not None and not self._opening.heard:
-                        self._pin_plan()
+                        self._opening = self._openings.bind(self._bundle.meeting, self._bundle.heard)
                     return message
                 case Compare() as comparison:
                     compare_codes(pairing, comparison, self._owner)
@@ -191,39 +237,14 @@ class _RoundTrip:
     def _restore(self) -> Pairing:
         """Rebuild this signer's pairing state machine from what the previous runs saved on disk."""
         stored = self._opening
-        opening = self._vault.unseal(stored.meeting, stored.sealed)
-        participant = Participant(stored.meeting, self._device.me, profile_of_text, opening)
+        opening = self._openings.value(stored)
+        participant = Participant(
+            self._bundle.meeting, self._device.me, profile_of_text, opening, is_air_gapped=True
+        )
         if stored.heard:
             participant.receive(stored.heard)
         participant.yes = b"" if self._progress.agreed is None else self._progress.agreed.yes
         return Pairing(participant, self._progress, is_revealed=bool(stored.heard))
-
-    def _new_opening(self) -> StoredOpening:
-        """Generate and store the secret random value that this device commits to in a new pairing.
-
-        An old value is never reused, because it may already have been revealed.
-        """
-        if self._progress.accepted:
-            raise UsageError(
-                "this device has already joined a wallet, and this bundle is from another pairing",
-                code="already-paired",
-            )
-        self._store(replace(self._progress, agreed=None))
-        pairing_id = self._bundle.meeting
-        stored = StoredOpening(pairing_id, self._vault.seal(pairing_id, os.urandom(32), os.urandom(32)))
-        store_opening(self._device.datadir, stored)
-        return stored
-
-    def _pin_plan(self) -> None:
-        """Save the first roster, charter and policies that the pairing server proposes, so that it cannot
-        change them.
-
-        Call this before revealing this device's random value. The confirmation codes that owners compare depend
-        on that value. A malicious server that knew it could try out proposals until different proposals gave
-        matching codes.
-        """
-        self._opening = replace(self._opening, heard=self._bundle.heard)
-        store_opening(self._device.datadir, self._opening)
 
     def _check_needs_no_clock(self, plan: CheckedPlan) -> None:
         if any(offline(plan.profiles[plan.place])):

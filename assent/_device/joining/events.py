@@ -130,15 +130,6 @@ class OwnCode(Event, frozen=True):
         return f"this device's confirmation code: {' '.join(self.words)}"
 
 
-class RoundTripDone(Event, frozen=True):
-    """Event: an air-gapped signer has finished step `number` of the four file exchanges that pairing takes."""
-
-    number: int
-
-    def describe(self) -> str:
-        return f"pairing step {self.number} of 4 is done"
-
-
 class PlanRejected(Event, frozen=True):
     """The owner of an air-gapped signer rejected the pairing plan (roster, charter and policies)."""
 

@@ -21,7 +21,6 @@ from cluster.admin.pending import WalletProposed
 from cluster.errors import ClusterError, StateError
 from cluster.features.pairing.protocol.keygen import (
     DECLINED,
-    PATIENCE_MS,
     Approve,
     ConfirmBackup,
     Finish,
@@ -30,6 +29,7 @@ from cluster.features.pairing.protocol.keygen import (
     Wait,
     attempts_exhausted,
     first_address,
+    patience_ms,
     wallet_declined,
 )
 from cluster.features.pairing.protocol.plan import CheckedPlan
@@ -110,7 +110,7 @@ def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
                 raise wallet_declined(charter.name)
             if earlier is None or not earlier.failed:
                 if earlier is None or earlier.wallet is None:
-                    make_wallet(client, charter, earlier, PATIENCE_MS // 1000, PROPOSAL_LIFE_S)
+                    make_wallet(client, charter, earlier, patience_ms(plan) // 1000, PROPOSAL_LIFE_S)
                 # Every device shows the first address when set-up ends, so `assent receive` must not repeat it.
                 party.append_records(
                     AddressRecord(time.time_ns() // 1_000_000, 0), wallet_id=charter.wallet_id

@@ -16,7 +16,7 @@ from assent._device.joining.finish import PairedWallet
 from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.pairing.process.carrier import carry
-from cluster.features.pairing.protocol.keygen import first_address
+from cluster.features.pairing.protocol.keygen import first_address, patience_ms
 from cluster.features.pairing.protocol.plan import CheckedPlan
 from cluster.features.pairing.protocol.retries import tries
 from cluster.process.device_connection import PersonConnection, now
@@ -24,14 +24,13 @@ from cluster.process.party import opened
 
 __all__ = ["await_wallet"]
 
-PATIENCE_S = 600.0
 POLL_S = 1.0
 
 
 def await_wallet(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
     """On an approver's device, wait for the nodes to create the wallet in `plan`, and return that wallet.
 
-    If this takes longer than `PATIENCE_S` seconds, the result has an empty address.
+    If this takes longer than `patience_ms`, the result has an empty address.
     """
     report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
     return PairedWallet(plan.charter.name, device.name, device.datadir, _await_address(device, plan))
@@ -39,7 +38,7 @@ def await_wallet(device: Device, plan: CheckedPlan, report: Progress) -> PairedW
 
 def _await_address(device: Device, plan: CheckedPlan) -> str:
     approved = {charter.wallet_id: charter for charter in tries(plan.charter, plan.roster).values()}
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + patience_ms(plan) / 1000
     with (
         opened(device.datadir, "person") as party,
         PersonConnection(party, party.keys(device.seed_of("person")), carry) as connection,

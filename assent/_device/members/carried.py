@@ -26,7 +26,7 @@ from cluster.features.pairing.protocol.admission.messages import (
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 
-__all__ = ["OpenInvitation", "carried", "hand_in", "open_invitations"]
+__all__ = ["OpenInvitation", "answered", "carried", "deliver", "hand_in", "open_invitations", "unanswered"]
 
 REPLY_S = 10.0
 """How long an import waits for the inviter's next message."""
@@ -85,21 +85,13 @@ def hand_in(datadir: DataDir, message: bytes) -> OpenInvitation | None:
 
     Raises Refused if the invitation has ended, and Waiting if the command waits for another newcomer.
     """
-    said = read_newcomer_message(message, NodeNewcomerMessage)
-    if not isinstance(said, NodeNewcomerMessage):
-        raise UsageError(
-            "this answer is damaged; run `assent offline join` again on the air-gapped signer",
-            code="malformed-answer",
-        )
-    invitation = _invitation(datadir, said.meeting)
-    write_private(_files(datadir, invitation.name)[2], message)
+    said = deliver(datadir, message)
     if said.refuses or said.declines:
         raise ended("declined" if said.declines else "rejected")
     deadline = time.monotonic() + REPLY_S
     while not said.agrees:
         invitation = _invitation(datadir, said.meeting)
-        heard = read_inviter_message(invitation.envelope.heard)
-        if heard.opening if said.opening else heard.plan:
+        if _follows(invitation, said):
             return invitation
         if time.monotonic() > deadline:
             raise Waiting(
@@ -109,6 +101,40 @@ def hand_in(datadir: DataDir, message: bytes) -> OpenInvitation | None:
             )
         time.sleep(0.05)
     return None
+
+
+def answered(datadir: DataDir, message: bytes) -> tuple[OpenInvitation, NodeNewcomerMessage]:
+    """Decode a newcomer's answer, and return it after its invitation. Raise UsageError if that is not open."""
+    said = read_newcomer_message(message, NodeNewcomerMessage)
+    if not isinstance(said, NodeNewcomerMessage):
+        raise UsageError(
+            "this answer is damaged; run `assent offline join` again on the air-gapped signer",
+            code="malformed-answer",
+        )
+    return _invitation(datadir, said.meeting), said
+
+
+def deliver(datadir: DataDir, message: bytes) -> NodeNewcomerMessage:
+    """Leave a newcomer's answer for the inviter's command, and return it decoded."""
+    invitation, said = answered(datadir, message)
+    write_private(_files(datadir, invitation.name)[2], message)
+    return said
+
+
+def unanswered(datadir: DataDir, name: str) -> OpenInvitation | None:
+    """Return the inviter's newest message for the newcomer `name`, unless it has been answered."""
+    back = _files(datadir, name)[2]
+    invitation = next((found for found in open_invitations(datadir) if found.name == name), None)
+    said = read_newcomer_message(read_private(back), NodeNewcomerMessage) if back.exists() else None
+    if invitation and isinstance(said, NodeNewcomerMessage) and said.meeting == invitation.envelope.meeting:
+        has_decided = said.agrees or said.refuses or said.declines
+        return invitation if not has_decided and _follows(invitation, said) else None
+    return invitation
+
+
+def _follows(invitation: OpenInvitation, said: NodeNewcomerMessage) -> bool:
+    heard = read_inviter_message(invitation.envelope.heard)
+    return bool(heard.opening if said.opening else heard.plan)
 
 
 def _invitation(datadir: DataDir, meeting: bytes) -> OpenInvitation:

@@ -6,7 +6,9 @@ import dataclasses
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 
+from assent._device.joining.exchange import AdmissionExchange
 from assent._device.members.inviting import Inviting
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
@@ -16,6 +18,7 @@ from assent.cli.joining.phone_setup import gateway_for_newcomer
 from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
+from assent.cli.offline.folder_relay import FolderRelay
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
@@ -29,7 +32,7 @@ from cluster.process.config import read_config
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.wallets.backup import qr_text
 
-__all__ = ["TerminalHost", "invite", "next_steps"]
+__all__ = ["FolderHost", "TerminalHost", "invite", "next_steps"]
 
 _KNOWS_FOR_EVER = (
     "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for ever, "
@@ -93,6 +96,21 @@ class TerminalHost(TerminalCodes):
         """Say who has answered, if others have not."""
         if awaited:
             self._call.output.talk(f"{seats[0].name} has answered; the codes come when {awaited} more have")
+
+
+class FolderHost(TerminalHost):
+    """The prompts of an inviter who reaches the air-gapped newcomers `names` through a folder."""
+
+    def __init__(self, call: Call, folder: Path, names: tuple[str, ...]) -> None:
+        super().__init__(call, None, is_several=len(names) > 1, is_of_nodes=True)
+        self.relay, self._exchange = (
+            FolderRelay(folder, call.output.talk),
+            AdmissionExchange(call.locate(), names),
+        )
+
+    def show_bundles(self, seats: Sequence[Seat]) -> None:
+        """Begin to exchange the bundles."""
+        self.relay.start(self._exchange)
 
 
 def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: NewcomerOptions) -> None:

@@ -17,7 +17,7 @@ from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.policies.profile_files import read_profile_files
 from assent.cli.call import Call
 from assent.cli.joining.phone_setup import gateway_for_newcomer
-from assent.cli.member.invitation import TerminalHost, next_steps
+from assent.cli.member.invitation import FolderHost, TerminalHost, next_steps
 from assent.cli.member.new_words import absence_warning, finish_proposing, with_successor
 from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
 from assent.cli.member.screens import show_review
@@ -87,7 +87,13 @@ def invite_nodes(
             is_accepted,
             options.air_gapped,
         )
-        plan = inviting.run(TerminalHost(call, gateway, is_several=len(vacancy.places) > 1, is_of_nodes=True))
+        is_several = len(vacancy.places) > 1
+        if options.out is None:
+            plan = inviting.run(TerminalHost(call, gateway, is_several=is_several, is_of_nodes=True))
+        else:
+            host = FolderHost(call, options.out, tuple(offer.choices))
+            with host.relay:
+                plan = inviting.run(host)
         proposal_id, advice = plan.proposal_id, next_steps(_without_own(plan.proposal.edits, vacancy))
     with open_voter() as voter:
         if not vacancy.places:

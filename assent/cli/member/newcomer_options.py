@@ -12,6 +12,7 @@ import click
 
 from assent.cli.call import Call
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option
+from assent.cli.offline.folder_relay import out_option
 from cluster.errors import UsageError
 
 __all__ = ["NewcomerOptions", "newcomer_options", "refuse_given"]
@@ -41,6 +42,7 @@ _OPTIONS = (
         metavar="FILE",
         help="A new node's policy (default: its predecessor's, or else like this node's).",
     ),
+    out_option,
     threshold_option,
     unreviewed_option,
     spare_option,
@@ -59,6 +61,7 @@ class NewcomerOptions:
     threshold: int = 0
     accept_unreviewed: bool = False
     spares: tuple[str, ...] = ()
+    out: Path | None = None
 
     @property
     def is_phone(self) -> bool:
@@ -77,6 +80,8 @@ def newcomer_options(command: Callable[..., None]) -> Callable[..., None]:
     @wraps(command)
     def wrapped(call: Call, **given: Any) -> None:
         options = NewcomerOptions(**{field.name: given.pop(field.name) for field in fields(NewcomerOptions)})
+        if not options.air_gapped:
+            refuse_given({"--out": options.out}, "needs --air-gapped")
         command(call, options=options, **given)
 
     decorated: Callable[..., None] = wrapped

@@ -10,9 +10,11 @@ import click
 from assent._client.airgap.bundles import ExportedBundle, export_bundle
 from assent._client.airgap.statements import CarriedStatements
 from assent._device.inbox.request_prefix import request_prefix
+from assent._device.joining.relay import air_gapped_names
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
+from assent.cli.offline.step_lines import there_line
 from assent.cli.offline.transfer import Giving, give, giving_options
 from assent.events import Level
 from cluster.errors import UsageError, one_line
@@ -139,6 +141,8 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
     if bundle.dealings or bundle.acknowledgements:
         facts["awaited_steps"] = (*bundle.dealings, *bundle.acknowledgements)
     command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
+    if request_id is None and signer in air_gapped_names(call.locate()):
+        talk(there_line(bundle.content, "the bundle", signer))
     talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")

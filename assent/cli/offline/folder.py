@@ -40,6 +40,7 @@ class Folder:
         self._mount = _mount_point(self.path)
         self._was_present = True
         self._handled: set[bytes] = set()
+        self._last_read: dict[Path, bytes] = {}
         self._damaged: dict[bytes, int] = {}
 
     def put(self, name: str, bundle: bytes) -> Path:
@@ -57,6 +58,17 @@ class Folder:
                     self._talk(f"{fault}; waiting until {name} can be written there", Level.WARNING)
                 reported = fault
             self._sleep(POLL_S)
+
+    def restore(self, name: str, bundle: bytes) -> None:
+        """Write a bundle again if the drive is present without it, as after a wrong copy or with another drive."""
+        with suppress(StateError, OSError):
+            if self._is_present() and _read(self.path / name) != bundle:
+                removable_media.write(self.path / name, bundle, beginning=MAGIC)
+
+    def lacks(self, name: str, *, among: str) -> bool:
+        """Return True if some files match the pattern `among`, but none has this name."""
+        names = [file.name.lower() for file in self._files(among)]
+        return bool(names) and name not in names
 
     def wait(
         self, pattern: str, accept: Callable[[Content], T | None], check: Callable[[], None] = lambda: None
@@ -86,6 +98,9 @@ class Folder:
         data = _read(file)
         digest = sha256(os.fsencode(file) if data is None else data).digest()
         if digest in self._handled:
+            earlier, self._last_read[file] = self._last_read.get(file, digest), digest
+            if earlier != digest:
+                raise UsageError("it was read before; waiting for the next one", code="bundle-outdated")
             return None
         try:
             if data is None:
@@ -97,6 +112,7 @@ class Folder:
                 raise
             return None
         self._handled.add(digest)
+        self._last_read[file] = digest
         self._mount = _mount_point(self.path)
         return content
 

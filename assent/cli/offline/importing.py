@@ -5,11 +5,13 @@ from __future__ import annotations
 import click
 
 from assent._client.airgap.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
+from assent._device.joining.exchange import after_online_nodes
+from assent._device.joining.steps import is_last_answer
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.relay import open_relay
-from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
+from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from cluster.errors import UsageError
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
@@ -58,13 +60,29 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
             )
 
 
+def _end_set_up(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
+    """Say that the signer needs no more. Scripts still get the last bundle, which shows the address again."""
+    facts = {"state": "exported", "for": bundle.signer, "good_until_ms": bundle.expires_at_ms}
+    if giving.qr is None:
+        facts |= give(call, giving, bundle.content, f"to-{bundle.signer}.bundle")
+    call.output.talk(
+        f"That was the last step. {bundle.signer} has shown the first address; carry nothing more."
+    )
+    call.output.give(facts, "")
+
+
 def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
     request_id = answered_request(answer)
     was_broadcast = request_id is not None and check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
         result = import_answer(relay, answer, call.output.report)
+        if isinstance(result, ExportedBundle):
+            result = after_online_nodes(relay, result)
     if isinstance(result, ExportedBundle):
-        give_bundle(call, giving, result, is_keygen=True)
+        if is_last_answer(answer) and not result.keygen_waits_for:
+            _end_set_up(call, giving, result)
+        else:
+            give_bundle(call, giving, result, is_keygen=True)
         return
     if result.signed is not None:
         from assent.cli.offline.broadcast import finish_payment

@@ -1,8 +1,8 @@
-"""Lets one command unlock this device's client and then its node, with a passphrase that is typed once."""
+"""Lets one command unlock several times, with a passphrase that is typed once."""
 
 from __future__ import annotations
 
-from assent.cli.call import Call
+from assent.cli.call import Call, PassphraseSource
 from cluster.errors import WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
@@ -19,14 +19,21 @@ class OnePassphrase(Call, frozen=True):
         """Return a call with the same options."""
         return cls(call.output, call.datadir, call.network, call.passphrase)
 
-    def unlock(self, datadir: DataDir) -> Seed:
-        """Return the seed. Read the passphrase only if none is kept, or this data directory has another."""
+    def new_passphrase(self, prompt: str = "New passphrase", source: PassphraseSource | None = None) -> bytes:
+        """Read a new passphrase, and keep it."""
+        self.passphrase.kept[:] = [super().new_passphrase(prompt, source)]
+        return self.passphrase.kept[0]
+
+    def open_seed(self, datadir: DataDir) -> tuple[bytes, Seed]:
+        """Decrypt the seed. Read the passphrase only if none is kept, or this data directory has another."""
         if self.passphrase.kept:
             try:
-                return unseal_seed(datadir, self.passphrase.kept[0])
+                return self.passphrase.kept[0], unseal_seed(datadir, self.passphrase.kept[0])
             except WrongPassphrase:
                 self.forget()
-        return self.keep_passphrase(datadir)
+        passphrase, seed = super().open_seed(datadir)
+        self.passphrase.kept[:] = [passphrase]
+        return passphrase, seed
 
     def forget(self) -> None:
         """Drop the passphrase, so that whoever finds the waiting terminal cannot approve with it."""

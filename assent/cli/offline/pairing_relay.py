@@ -8,6 +8,7 @@ from __future__ import annotations
 from assent._device.joining.relay import PairingBundle, SignerPaired, export_bundle, import_answer, is_pairing
 from assent._device.members import carried
 from assent.cli.call import Call
+from assent.cli.offline.step_lines import there_line
 from assent.cli.offline.transfer import Giving, give
 from cluster.errors import UsageError
 from cluster.features.airgap.device.envelope import wrap
@@ -61,6 +62,7 @@ def hand_in_newcomer(call: Call, giving: Giving, message: bytes) -> None:
 
 
 def _output_invitation(call: Call, giving: Giving, invitation: carried.OpenInvitation) -> None:
+    call.output.talk(there_line(wrap(invitation.envelope), "the bundle", invitation.name))
     call.output.talk(f"Next, on the new air-gapped signer {invitation.name}: assent offline join")
     facts = give(call, giving, wrap(invitation.envelope), file_for((invitation.name,)))
     call.output.give({"state": "joining", **facts}, "")
@@ -76,5 +78,11 @@ def file_for(offline: tuple[str, ...]) -> str:
 
 
 def _output(call: Call, giving: Giving, bundle: PairingBundle) -> None:
+    if bundle.unapproved:
+        call.output.talk(
+            f"To save a round trip, first type the confirmation codes on {', '.join(bundle.unapproved)}, and then "
+            "replace this bundle with that of `assent offline export`."
+        )
+    call.output.talk(there_line(bundle.data, "the bundle", " or ".join(bundle.air_gapped) or "the signer"))
     call.output.talk("Next, on the air-gapped signer: assent offline join")
     call.output.give({"state": "joining", **give(call, giving, bundle.data, file_for(bundle.air_gapped))}, "")

@@ -11,11 +11,14 @@ from assent._device.airgap.answering import BundleResult, answer_bundle, policy_
 from assent._device.policies.policies import warn_of_pitfalls
 from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.reviewing import read_payee_files
+from assent._device.setup_progress import Progress, load_progress
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.offline.folder_joining import FolderJoining, folder_of
 from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.removable_media import check_folder
+from assent.cli.offline.step_lines import back_line
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
@@ -25,7 +28,6 @@ from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
     BundleEnvelope,
     InvitationEnvelope,
-    ParticipantEnvelope,
     ServerEnvelope,
     unwrap,
     wrap,
@@ -120,11 +122,21 @@ def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) 
     """Join a new or running wallet as an air-gapped signer.
 
     Joining takes several exchanges with the device that runs `assent start`, or `assent member add` or `replace` with
-    --air-gapped. Run `assent offline export` there, and give the resulting file or QR images to this command as
-    SOURCE. Carry the answer back to `assent offline import`, which outputs the next file. The signer may be switched
-    off between steps.
+    --air-gapped. If that command has --out, give the same folder as SOURCE. This command then answers each bundle
+    there and waits for the next. If it is interrupted, run it again to resume.
+
+    With a file, QR images or pasted text, it makes one step. Get the first bundle from `assent offline export`, and
+    carry each answer to `assent offline import`. The signer may be switched off between steps.
+
+    \b
+    Examples:
+      assent offline join /media/usb
+      assent offline join --camera --qr
     """
-    _read_and_answer(call, taking, giving, RunOptions(), kdf_memory)
+    if (folder := folder_of(taking, giving)) is not None:
+        FolderJoining(call, folder, kdf_memory).run()
+    else:
+        _read_and_answer(call, taking, giving, RunOptions(is_joining=True), kdf_memory)
 
 
 def _read_and_answer(
@@ -134,10 +146,7 @@ def _read_and_answer(
         case BundleEnvelope(bundle=bundle):
             _answer(call, giving, bundle, wishes)
         case ServerEnvelope() as envelope:
-            name, reply = take_part(call, envelope, kdf_memory)
-            call.output.talk("Next, take the answer to the first device and run: assent offline import")
-            facts = give(call, giving, wrap(ParticipantEnvelope(reply)), f"from-{name}.bundle")
-            call.output.give({"state": "joining", **facts}, "")
+            take_part(call, giving, envelope, kdf_memory)
         case InvitationEnvelope() as envelope:
             take_invitation(call, giving, envelope, kdf_memory)
         case _:
@@ -149,6 +158,7 @@ def _read_and_answer(
 
 def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOptions) -> None:
     output = call.output
+    is_set_up = wishes.is_joining and load_progress(call.locate(may_be_pending=True), "node", Progress)
     result = answer_bundle(
         call.locate(may_be_pending=True),
         call.unlock,
@@ -157,6 +167,8 @@ def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOption
         partial(OwnerPrompts, output),
         output.report,
     )
+    if is_set_up and result.answer is not None:
+        output.talk(back_line(BundleEnvelope(bundle), AnswerEnvelope(result.answer), "the answer"))
     output.give(give_answer(call, giving, result), "")
     check_not_refused(result)
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygen import KeygenHandler
+from cluster.coordinator.keygens import Stage
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
@@ -20,11 +21,12 @@ from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
 from cluster.features.airgap.protocol import bundled_members
 from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
+from cluster.features.airgap.protocol.last_ack import OTHERS_ACKS
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, KeygenFinal, Kind, SignedMessage
 from cluster.protocol.messages.offline import (
     MAX_BUNDLED,
     ROUND_TRIP_MS,
@@ -140,6 +142,13 @@ class Packer:
         changes = turn.packed(lambda: self.policies.brief(bundle_job.nodes[0], turn, ROUND_TRIP_MS))
         return _fitting(changes, min(room, _MAX_CHANGES_BYTES))
 
+    def _brief_others_acks(self, node: bytes, turn: Turn) -> None:
+        for keygen in self.keygen.makings.values():
+            if keygen.stage == Stage.MADE and keygen.acks and keygen.awaited == (node,):
+                body = KeygenFinal(keygen.recovery_data, tuple(ack for _, ack in sorted(keygen.acks.items())))
+                topic = Topic(keygen.charter.wallet_id, keygen.digest)
+                turn.send_about(topic, Kind.KEYGEN_FINAL, node, body, session_id=OTHERS_ACKS)
+
     def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
         with_statements = bundle_job.round_trip is None
         bundled_members.brief(
@@ -154,6 +163,7 @@ class Packer:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
+            self._brief_others_acks(node, turn)
             self.policies.brief(node, turn)
             self.payees.brief(node, bundle_job.letter.header.sender, turn)
         else:

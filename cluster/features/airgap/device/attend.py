@@ -14,12 +14,14 @@ from cluster.features.airgap.device.round_trip import OfflineRun, rejecting_bad_
 from cluster.features.airgap.device.shares import report_shares
 from cluster.features.airgap.device.signing import check_shares, sign
 from cluster.features.airgap.protocol.bundles import share_epoch
-from cluster.protocol.machine.turn import Turn
+from cluster.features.airgap.protocol.last_ack import HAS_ALL_ACKS, has_others_acks
+from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.kinds import NO_ID, KeygenFault, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, KeygenFault, KeygenFinal, Kind, RecoveryAck, SignedMessage
 from cluster.protocol.messages.offline import Drilled
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.drills import DrillPassed, DrillSigned
+from cluster.protocol.records.journal import WalletComplete
 from cluster.protocol.requests.drills import alone, round_id
 from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
@@ -41,6 +43,8 @@ class RunOptions:
     pool: int = 0
     older: bool = False
     payees: PayeeLists = NO_PAYEES
+    is_joining: bool = False
+    """True to complete a new wallet as soon as this device has every acknowledgement."""
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
@@ -60,7 +64,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         check_shares(run)
         warn_of_freezes(run, owner)
         _receive(run, owner)
-        _advance_keygen(run, owner)
+        _advance_keygen(run, owner, is_joining=options.is_joining)
         changes.advance_changes(run, owner)
         if run.brought.header.request_id == NO_ID:
             _advance_policies(run, owner, options.payees)
@@ -101,6 +105,8 @@ def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
 
 def _receive(run: OfflineRun, owner: Owner) -> None:
     for message in run.brought.letters:
+        if has_others_acks(message):
+            continue
         try:
             run.receive(message)
         except BadMessage as bad:
@@ -111,7 +117,7 @@ def _receive(run: OfflineRun, owner: Owner) -> None:
         owner.tell(f"key generation failed ({fault.code}); import the answer to inform the other nodes")
 
 
-def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
+def _advance_keygen(run: OfflineRun, owner: Owner, *, is_joining: bool) -> None:
     """Take the next key generation step for each new wallet named in the file imported from the coordinator."""
     keygen = run.node.keygen
     named = {message.header.request_id for message in run.brought.letters}
@@ -124,7 +130,25 @@ def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
             run.do(partial(keygen.deal_ahead, proposal, run.maker))
         if proposal.stage is Stage.MADE:
             run.apply_owner_command(BackupShown(proposal.charter.wallet_id, owner.keeps_copy(proposal)))
-        _report_stage(proposal, owner)
+        if not is_joining:  # a set-up numbers its own steps
+            _report_stage(proposal, owner)
+        elif proposal.stage in {Stage.COPIED, Stage.COMPLETE}:
+            run.do(partial(_complete_as_last, run, proposal))
+
+
+def _complete_as_last(run: OfflineRun, proposal: WalletProposal, turn: Turn) -> None:
+    """Complete a wallet if the bundle proves that every other member has confirmed its backup, as this one has."""
+    wallet = run.node.keygen.wallets[proposal.charter.wallet_id]
+    me = proposal.charter.participant(run.node.me)
+    for message in filter(has_others_acks, run.brought.letters):
+        assert isinstance(message.body, KeygenFinal)
+        acks = (*message.body.acks[:me], proposal.ack, *message.body.acks[me:])
+        if me is not None and proposal.ack and wallet.acknowledged(acks):
+            if proposal.stage is Stage.COPIED:
+                turn.store(WalletComplete(turn.now.wall_ms, acks), wallet.wallet_id)
+            topic, body = Topic(wallet.wallet_id, proposal.digest), RecoveryAck(proposal.ack)
+            turn.send_about(topic, Kind.RECOVERY_ACK, run.maker, body, session_id=HAS_ALL_ACKS)
+            return
 
 
 def _report_stage(plan: WalletProposal, owner: Owner) -> None:

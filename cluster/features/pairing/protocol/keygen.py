@@ -11,10 +11,11 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from cluster.errors import Misbehaviour, Refused, StateError, Waiting
-from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
 from cluster.features.pairing.protocol.retries import MAX_ATTEMPTS, tries
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.wallet import Wallet
+from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath
 
 __all__ = [
@@ -28,11 +29,15 @@ __all__ = [
     "Wait",
     "attempts_exhausted",
     "first_address",
+    "patience_ms",
     "wallet_declined",
 ]
 
 PATIENCE_MS = 600_000
 """How long `Keygen.step` waits for the other devices in one phase before it raises Waiting."""
+
+AIR_GAP_PATIENCE_MS = 24 * 3600 * 1000
+"""The same if an owner carries bundles. The wallet's proposal lasts no longer."""
 
 DECLINED = "keygen-declined"
 """The failure code of a key generation that an owner rejected."""
@@ -89,7 +94,7 @@ class Keygen:
         self.attempts = tries(plan.charter, plan.roster)
         self._has_approved = False
         self._awaited: Awaited | None = None
-        self._deadline_ms = 0
+        self._deadline_ms, self._patience_ms = 0, patience_ms(plan)
 
     def step(self, view: NodeView, now_ms: int) -> Wait | Approve | ConfirmBackup | Finish:
         """Return the next action, given the node's state and the monotonic time.
@@ -97,7 +102,7 @@ class Keygen:
         Raises:
             Refused: an owner rejected the wallet.
             StateError: every attempt has failed.
-            Waiting: nothing has changed for `PATIENCE_MS`.
+            Waiting: nothing has changed for `patience_ms`.
         """
         stages = [view.stages[subject] for subject in self.attempts if subject in view.stages]
         if Stage.COMPLETE in stages:
@@ -128,7 +133,7 @@ class Keygen:
     def _wait(self, awaited: Awaited, now_ms: int) -> Wait:
         is_new = awaited is not self._awaited
         if is_new:
-            self._awaited, self._deadline_ms = awaited, now_ms + PATIENCE_MS
+            self._awaited, self._deadline_ms = awaited, now_ms + self._patience_ms
         elif now_ms > self._deadline_ms:
             raise Waiting(
                 f"timed out waiting for {awaited.value}; run `assent start` again on the first device, and "
@@ -136,6 +141,15 @@ class Keygen:
                 code="keygen-timeout",
             )
         return Wait(awaited, is_new)
+
+
+def patience_ms(plan: CheckedPlan) -> int:
+    """Return how long to wait for the others. A node with no client and no need of a clock may be air-gapped."""
+    clients = {client.name for client in plan.roster.clients}
+    for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True):
+        if client_name(node.name) not in clients and not any(offline(profile)):
+            return AIR_GAP_PATIENCE_MS
+    return PATIENCE_MS
 
 
 def first_address(wallet: Wallet) -> str:

@@ -23,6 +23,7 @@ from cluster.features.pairing.protocol.messages import (
     read_device_message,
     split_introduction,
 )
+from cluster.features.pairing.protocol.participant import UNOPENED
 from cluster.features.pairing.protocol.plan import (
     Plan,
     client_name,
@@ -139,7 +140,7 @@ class PairingServer:
         except ValueError:
             return self._reply("unreadable")
         error = self._process(said, part, client, now_ms)
-        return self._reply(error, part.name, is_participant=True)
+        return self._reply(error, part.name, part.identity)
 
     def _admission_error(self, now_ms: int) -> Trouble:
         """Return the error code ("full" or "expired") if no new device can be admitted, or else ""."""
@@ -239,11 +240,10 @@ class PairingServer:
             self.trouble, self.who = trouble, part.name
         return trouble
 
-    def _reply(self, error: Trouble, who: str = "", *, is_participant: bool = False) -> bytes:
+    def _reply(self, error: Trouble, who: str = "", recipient: bytes = b"") -> bytes:
         trouble = self.trouble or error
-        sends_plan = is_participant and not trouble and bool(self.plan)
+        sends_plan = bool(recipient) and not trouble and bool(self.plan)
         devices = [self._devices[identity] for identity in self._order] if sends_plan else []
-        openings = tuple(device.opening for device in devices)
         return encode(
             ServerReply(
                 self._version,
@@ -253,11 +253,18 @@ class PairingServer:
                 self.wanted.devices,
                 tuple(part.name for part in self._parts.values()),
                 self.plan if sends_plan else b"",
-                openings if all(openings) else (),
+                self._openings_for(recipient) if sends_plan else (),
                 tuple(device.yes for device in devices),
                 tuple(device.kept for device in devices),
             )
         )
+
+    def _openings_for(self, recipient: bytes) -> tuple[bytes, ...]:
+        """Return all openings, or none. The last device to open gets the others' early, so it can show its code."""
+        openings = {identity: self._devices[identity].opening for identity in self._order}
+        if self._devices[recipient].file.endswith(CURRENT):
+            openings[recipient] = openings[recipient] or UNOPENED
+        return tuple(openings.values()) if all(openings.values()) else ()
 
 
 def _is_client_of(client: PublicPart, node: PublicPart) -> bool:

@@ -36,7 +36,18 @@ from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes32, Bytes64
 from cluster.protocol.roster.public_part import PublicPart, read_public_part
 
-__all__ = ["Agreed", "OwnIdentity", "PairingOver", "NameTaken", "Participant", "read_server_reply"]
+__all__ = [
+    "UNOPENED",
+    "Agreed",
+    "OwnIdentity",
+    "PairingOver",
+    "NameTaken",
+    "Participant",
+    "read_server_reply",
+]
+
+UNOPENED = bytes(32)
+"""Stands for the recipient's own opening, in a reply that has those of all other devices."""
 
 
 class PairingOver(Refused):
@@ -107,6 +118,8 @@ class Participant:
     kept: bool = False
     begun: PairingSetup | None = None
     """The requested wallet if this device ran `assent start`, else None."""
+    is_air_gapped: bool = False
+    """True if this device counts its own approval before the server has it, which saves a round trip."""
 
     def __post_init__(self) -> None:
         """Unless a `commitment` was given, set it to the hash of the random bytes that this device reveals later."""
@@ -165,8 +178,22 @@ class Participant:
             raise Misbehaviour(
                 "the first device changed the plan after this device had received it", code="plan-changed"
             )
-        if self.words is None and self.opening and heard.openings:
+        if self.words is None and self.opening and heard.openings and not self._is_last_to_open:
             self.words = match_words(self.read, heard.openings)
+
+    @property
+    def _is_last_to_open(self) -> bool:
+        if self.read is None or self.heard is None:
+            return False
+        return self.heard.openings[self.read.place : self.read.place + 1] == (UNOPENED,)
+
+    def early_words(self) -> Words | None:
+        """Return the words if the server lacks only this device's opening. To show them is to reveal it."""
+        if self.read is None or self.heard is None or not self._is_last_to_open:
+            return None
+        openings = list(self.heard.openings)
+        openings[self.read.place] = self.opening
+        return match_words(self.read, openings)
 
     # Confirmation codes and approvals.
 
@@ -197,7 +224,9 @@ class Participant:
         if self.read is None:
             return ("everybody",)
         yes = () if self.heard is None else self.heard.yes
-        approvals = (*yes, *(b"" for _ in self.read.seats))
+        approvals = [*yes, *(b"" for _ in self.read.seats)]
+        if self.is_air_gapped:
+            approvals[self.read.place] = self.yes
         return tuple(
             seat.name
             for seat, approval in zip(self.read.seats, approvals, strict=False)

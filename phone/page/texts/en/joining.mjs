@@ -134,6 +134,6 @@ export default {
   "join.error.first-device-unreachable": "The device that made this link does not answer. Check that it is switched on, still shows the link, and that you are online. An invitation ends once it is used, or after 24 hours.",
   "join.error.unreadable-reply": "The answer to this invitation cannot be read. It may be an old one, so get a new invitation. If that fails too, install the same version of Assent on both devices.",
   "join.error.wrong-role": "This invitation is for a computer, not for a phone. Open it on that computer.",
-  "join.error.keygen-timeout": "The other devices did not answer for ten minutes. Start the set-up again on each of them, and then try again here.",
+  "join.error.keygen-timeout": "The other devices did not answer in time. Start the set-up again on each of them, and then try again here.",
   "join.error.mainnet-unsupported": "Type exactly the words between the quotation marks.",
 };
