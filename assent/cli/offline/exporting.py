@@ -9,6 +9,7 @@ import click
 
 from assent._client.airgap.bundles import ExportedBundle, export_bundle
 from assent._client.airgap.statements import CarriedStatements
+from assent._device.airgap.trip_checks import export_request, trip_warnings
 from assent._device.inbox.request_prefix import request_prefix
 from assent._device.joining.relay import air_gapped_names
 from assent.cli.call import Call, common, passphrase_options
@@ -80,7 +81,8 @@ def export(
     if prefix:
         check_request_wanted(call, prefix)
     with open_relay(call) as relay:
-        bundle = export_bundle(relay, [name for name in (to, *others) if name], prefix, drill=drill)
+        fetch = export_request if prefix else export_bundle
+        bundle = fetch(relay, [name for name in (to, *others) if name], prefix, drill=drill)
     give_bundle(call, giving, bundle)
 
 
@@ -97,6 +99,15 @@ def check_request_wanted(call: Call, prefix: str) -> bool:
 
 def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen: bool = False) -> None:
     """Output a bundle for an air-gapped signer as a file, text or QR codes, and print the user's next steps."""
+    signer, request_id, facts = bundle.signer, bundle.request_id, describe_bundle(call, bundle)
+    next_command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
+    call.output.talk(f"Next, take the bundle to {signer} and run: assent offline {next_command}")
+    suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
+    call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
+
+
+def describe_bundle(call: Call, bundle: ExportedBundle) -> dict[str, object]:
+    """Print what a bundle holds and what may spoil its round trip, and return the fields of the JSON result."""
     signer, request_id, talk = bundle.signer, bundle.request_id, call.output.talk
     facts: dict[str, object] = {"state": "exported", "for": signer, "good_until_ms": bundle.expires_at_ms}
     if request_id is not None:
@@ -109,6 +120,8 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
         talk(
             f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"
         )
+        for warning in trip_warnings(call.locate(), bundle):
+            talk(f"WARNING: {warning}", Level.WARNING)
         facts |= {"request_id": request_id.hex(), "match_words": words, "number": number}
     else:
         waiting = (
