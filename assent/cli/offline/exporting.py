@@ -100,8 +100,10 @@ def check_request_wanted(call: Call, prefix: str) -> bool:
 def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen: bool = False) -> None:
     """Output a bundle for an air-gapped signer as a file, text or QR codes, and print the user's next steps."""
     signer, request_id, facts = bundle.signer, bundle.request_id, describe_bundle(call, bundle)
-    next_command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
-    call.output.talk(f"Next, take the bundle to {signer} and run: assent offline {next_command}")
+    command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
+    if request_id is None and signer in air_gapped_names(call.locate()):
+        call.output.talk(there_line(bundle.content, "the bundle", signer))
+    call.output.talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
 
@@ -153,12 +155,7 @@ def describe_bundle(call: Call, bundle: ExportedBundle) -> dict[str, object]:
         facts["member_changes"] = bundle.member_changes
     if bundle.dealings or bundle.acknowledgements:
         facts["awaited_steps"] = (*bundle.dealings, *bundle.acknowledgements)
-    command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
-    if request_id is None and signer in air_gapped_names(call.locate()):
-        talk(there_line(bundle.content, "the bundle", signer))
-    talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
-    suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
-    call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
+    return facts
 
 
 def _statement_faults(statements: CarriedStatements) -> Iterator[str]:
