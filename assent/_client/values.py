@@ -1,4 +1,4 @@
-"""Parse values that a user types: fee rates, addresses, dates, durations and outpoints.
+"""Parse values that a user types: fee rates, addresses, durations and outpoints.
 
 Each function raises UsageError for invalid text. Its `option` argument names the input in that error.
 """
@@ -6,7 +6,6 @@ Each function raises UsageError for invalid text. Its `option` argument names th
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, timedelta
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats
@@ -23,16 +22,13 @@ __all__ = [
     "payee_of",
     "rate_kvb",
     "script_of",
-    "until_ms",
 ]
 
 
-_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _COIN = re.compile(r"([0-9a-fA-F]{64}):([0-9]{1,10})")
 _DURATION = re.compile(r"([0-9]{1,9})(s|m|h|d)")
 _MINUTES = re.compile(r"(?<=[0-9 ])[mM]$")
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def rate_kvb(text: str, option: str) -> int:
@@ -60,19 +56,6 @@ def intended_payment(payee: str, amount: str, network: str) -> tuple[bytes, int]
     destination, sats = read_policy_payee(payee, Network(network), "--to"), amount_sats(amount, "--amount")
     agreed_sats("--to", {"the link": destination.sats, "--amount": sats})
     return destination.script, sats
-
-
-def until_ms(text: str, option: str) -> int:
-    """Parse a date such as `2027-01-31` into the Unix time, in ms, at which that day ends in UTC."""
-    try:
-        if not _DATE.fullmatch(text):
-            raise ValueError
-        day = datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
-        return (day + timedelta(days=1) - _EPOCH) // timedelta(milliseconds=1)
-    except (ValueError, OverflowError):
-        raise UsageError(
-            f"{option}: invalid date; write the last day, such as 2027-01-31", code="invalid-date"
-        ) from None
 
 
 def coin_of(text: str, option: str) -> OutPoint:

@@ -5,16 +5,20 @@ from __future__ import annotations
 from functools import partial
 
 import click
+from msgspec.structs import asdict
 
-from assent._client.values import payee_of, until_ms
+from assent._client.values import payee_of
 from assent._device.approvals import hex_prefix
+from assent._device.grant_outlook import GrantOutlook, grant_outlooks
 from assent._device.grants import draft_grant, list_grants, make_grant, revoke_grant, wallet_for_grant
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
 from assent.cli.owner import unlock_node
 from assent.events import Level
 from cluster.admin.replies import GrantShown
+from cluster.errors import ClusterError
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.inputs.dates import until_ms
 from policy.judging.granting import until as last_day
 from policy.profile.wording import sats
 
@@ -66,7 +70,8 @@ def grant_make(
 ) -> None:
     """Pre-approve payments to one payee, so that this node signs them without asking you.
 
-    Run the same command on each node that should sign these payments. The node does not have to be running.
+    Run the same command on each computer that should sign these payments. The node does not have to be running.
+    A phone or an air-gapped signer still needs you for each payment, and a grant replaces no required signer.
 
     \b
     Examples:
@@ -88,7 +93,10 @@ def grant_make(
             "this node's fraction of the grant rounds down to nothing; name a node with --must-sign",
             Level.WARNING,
         )
-    call.output.give(made, call.output.styled(f"granted: {made.id}", Level.APPROVAL))
+    outlook = _outlooks(call, [made]).get(made.id)
+    for line, level in _outlook_lines(outlook):
+        call.output.talk(line, level)
+    call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
 
 
 @grant.command("list")
@@ -96,8 +104,13 @@ def grant_make(
 def grant_list(call: Call) -> None:
     """List this node's grants (pre-approvals). If the node is running, also show how much is left of each."""
     grants = list_grants(call.locate())
-    rows = [row for entry in grants for row in _rows(call.output, entry)]
-    call.output.give({"grants": grants}, "\n".join(rows) or "nothing is granted here")
+    outlooks, output, rows = _outlooks(call, grants), call.output, []
+    for entry in grants:
+        lines = _outlook_lines(outlooks.get(entry.id))
+        rows += _rows(output, entry)
+        rows += [output.styled(output.amounts(f"  {line}"), level) for line, level in lines]
+    facts = [_facts(entry, outlooks.get(entry.id)) for entry in grants]
+    output.give({"grants": facts}, "\n".join(rows) or "nothing is granted here")
 
 
 @grant.command("revoke")
@@ -110,6 +123,28 @@ def grant_revoke(call: Call, *, grant_id: str) -> None:
     """
     full_id = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
     call.output.give({"id": full_id, "ended": True}, f"ended: {full_id}")
+
+
+def _outlooks(call: Call, grants: list[GrantShown]) -> dict[str, GrantOutlook]:
+    try:
+        return grant_outlooks(call.locate(), grants)
+    except ClusterError as error:  # the grant is stored, and an owner who tried again would double it
+        call.output.talk(f"cannot tell what the other devices must still do: {error}", Level.WARNING)
+        return {}
+
+
+def _facts(entry: GrantShown, outlook: GrantOutlook | None) -> dict[str, object]:
+    return {**asdict(entry), "outlook": outlook}
+
+
+def _outlook_lines(outlook: GrantOutlook | None) -> list[tuple[str, Level]]:
+    if outlook is None:
+        return []
+    return [
+        (outlook.summary, Level.WARNING if outlook.needs_person else Level.INFO),
+        *((f"  {name}: {step}", Level.INFO) for name, step in outlook.steps.items()),
+        *((demand, Level.WARNING) for demand in outlook.demands),
+    ]
 
 
 def _rows(output: Output, entry: GrantShown) -> list[str]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET
+
 from cluster.admin.facts import called, complaints_shown
 from cluster.admin.member_files import board_copy
 from cluster.admin.member_requests import ExportMembers, ListMembers
@@ -65,6 +67,7 @@ class CoordinatorHandler(VerbTable):
             requests={state: counts.get(state, 0) for state in STATES},
             complaints=complaints_shown(coordinator.complaints.counts, roster),
             dropped=complaints_shown(coordinator.complaints.dropped, roster),
+            air_gapped=tuple(n.name for n in roster.nodes if n.identity in coordinator.air_gapped) or UNSET,
         )
         return with_sections(status, coordinator, coordinator.parts, now)
 

@@ -278,3 +278,4 @@ class CoordinatorStatus(Struct, frozen=True):
     oracles_offered: dict[str, str] | UnsetType = UNSET  # oracle keys, by node name
     oracle_links: tuple[OracleLink, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET
+    air_gapped: tuple[str, ...] | UnsetType = UNSET  # the nodes that have answered in a bundle

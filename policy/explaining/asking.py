@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from msgspec import structs
+
 from policy.budget.bookings import WALLET
 from policy.explaining.budgets import MEASURES, stand
 from policy.judging import velocity
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.facts import Facts
+from policy.judging.granting import left_of
+from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
@@ -23,6 +27,9 @@ Cause = dict[str, str | int]
 
 It may have `limit_sats`, `window_ms`, and `more_ms`, the time until some of a used budget is free again. `chain` means
 that the node has no fresh view of the chain.
+
+`why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
+clock. Both have the `grant`'s name, `left_sats` and `left_payments`.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -34,6 +41,8 @@ _ONLY_THE_CHAIN: tuple[list[Cause], ...] = ([{"why": "balance"}], [{"why": "chai
 
 def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
     """Return what keeps a spend out of the nearest tier that would approve it without asking."""
+    if granted := _granted(profile, facts):
+        return [granted]
     causes: list[Cause] = []
     for layer, tier in _matching(profile, facts):
         if (ask := tier.then.ask) is not None:
@@ -45,6 +54,22 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
 def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
     """Return the approvals that the matching and the undecidable tiers of a profile and its bases ask for."""
     return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
+
+
+def _granted(profile: Profile, facts: Facts) -> Cause | None:
+    if not facts.grants or facts.clock is None or facts.book is None:
+        return None
+    # A phone distrusts its clock after each unlock, until the passkey of the next approval confirms the date.
+    trusting = structs.replace(facts, clock=structs.replace(facts.clock, in_doubt=False))
+    booking = judge(profile, trusting).booking
+    grant = next((grant for grant in facts.grants if booking is not None and grant.id == booking.grant), None)
+    if grant is None:
+        return None
+    left, why = (
+        left_of(grant, profile, facts.wallet, facts.book),
+        "grant-clock" if facts.clock.in_doubt else "grant",
+    )
+    return {"why": why, "grant": grant.name, "left_sats": left.sum_sats, "left_payments": left.payments}
 
 
 def _matching(profile: Profile | None, facts: Facts) -> Iterator[tuple[Profile, Tier]]:

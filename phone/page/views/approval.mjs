@@ -5,6 +5,7 @@ import { t } from "../text.mjs";
 import { asker, short, until } from "../words.mjs";
 import { carry } from "./carry.mjs";
 import { fundingNote } from "./channels.mjs";
+import { grantNote } from "./grants.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
@@ -80,6 +81,7 @@ export async function approval(app, { id }, isOld) {
     body: [
       warnings(one),
       await fundingNote(app, one),
+      await grantNote(app, one),
       card(payees(one, requesterSays(one)), facts(feeRows(one)),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
       await more(app, one),

@@ -1,10 +1,11 @@
 // The limits of each kind of payment with this device's part of them, the form that edits them, and the grants.
-import { money, unit } from "../amounts.mjs";
-import { address, button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
+import { unit } from "../amounts.mjs";
+import { button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
 import { failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { asker, day, firstDevice, grouped, inBtc, length } from "../words.mjs";
+import { asker, firstDevice, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
+import { grantList } from "./grants.mjs";
 import { actionWords, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { ownChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
@@ -65,18 +66,6 @@ const tierCard = (app, found, tier) => card(
 
 const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
 
-function grant(app, one) {
-  return card(
-    el("p", { class: "line" }, el("b", {}, t("limits.left", { left: money(one.here?.left_sats ?? one.sum_sats) }))),
-    address(one.to ?? `script:${one.script}`),
-    facts([
-      [t("limits.grant.sum"), money(one.sum_sats)],
-      [t("limits.grant.until"), one.expired ? t("limits.grant.over") : day(one.until_ms)],
-      [t("limits.grant.payments"), one.here && grouped(one.here.left_payments)],
-    ]),
-    button(t("limits.grant.end"), async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
-}
-
 // There are several if this device's policy does not tell the set-up or the spare.
 function upgrade(app, wallet, upgrades) {
   const hasSpares = (one) => upgrades.some((other) => other !== one && other.set_up === one.set_up);
@@ -109,7 +98,7 @@ export async function limits(app, { wallet }) {
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
       !found.receive_only && tiers.map((tier) => tierCard(app, found, tier)),
       found.has_deny_rules && notice("info", t("limits.deny")),
-      own.length > 0 && [el("h2", {}, t("limits.grants")), own.map((one) => grant(app, one))],
+      grantList(app, wallet, own),
       rows(app.has("policy") && row(t("limits.advanced"), t("limits.advanced.value"), () => app.go("policy", { wallet }))),
     ],
   };

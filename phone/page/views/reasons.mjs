@@ -1,10 +1,11 @@
 // Why this device's rules ask about a payment, delay it or refuse it.
 import { money } from "../amounts.mjs";
 import { has, t } from "../text.mjs";
-import { length, names, quoted } from "../words.mjs";
+import { length, names, quoted, short } from "../words.mjs";
 
 export function whyAsked({ asked_because: reasons = [] }) {
-  const lines = reasons.map(({ why, limit_sats: limit, window_ms: window }) => {
+  const lines = reasons.map(({ why, grant, limit_sats: limit, window_ms: window }) => {
+    if (grant) return t(`asked.${why}`, { id: short(grant) });
     const key = `asked.${why}${why === "budget" && window ? "-window" : ""}`;
     return has(key) && (why !== "amount" || limit !== undefined) ? t(key, { limit: money(limit ?? 0), length: length(window ?? 0) }) : t("asked.other");
   });

@@ -2,6 +2,7 @@
 import { backup } from "./backup.mjs";
 import { bring, carried, codes, whither } from "./carry.mjs";
 import { devices } from "./devices.mjs";
+import { newGrant, reviewGrant } from "./grants.mjs";
 import { editLimits, limits } from "./limits.mjs";
 import { members, suspend } from "./members.mjs";
 import { membership } from "./membership.mjs";
@@ -13,5 +14,5 @@ import { signed } from "./signed.mjs";
 
 export const SETTINGS_VIEWS = {
   backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, safety, shares, signed, suspend, whither,
-  "edit-limits": editLimits, "review-rules": reviewRules,
+  "edit-limits": editLimits, "new-grant": newGrant, "review-grant": reviewGrant, "review-rules": reviewRules,
 };

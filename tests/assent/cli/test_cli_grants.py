@@ -8,9 +8,14 @@ from pathlib import Path
 
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
+from worlds.ports import free_port
 from worlds.spends import STRANGER, payment
 
+from assent._device.grant_outlook import outlook_of
 from assent.cli.commands import run
+from assent.node import Coordinator
+from cluster.admin.coordinator_handler import CoordinatorHandler
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
@@ -23,6 +28,7 @@ from cluster.protocol.records.journal import (
     WalletComplete,
     WalletRecord,
 )
+from cluster.protocol.records.offline import OfflineAnswerReceived
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.intents import read_intent
 from policy.judging.registry import TAGS
@@ -106,7 +112,7 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert shown[0] == f"{str(made['id'])[:16]}  vault: to {TO} until 2029-01-31, node0 must sign"
         assert shown[1] == "  [####################] 100_000sat of 100_000sat left"
         assert shown[2] == "  [####################] 12 of 12 payments left"
-        assert shown[4] == "  [####################] 50_000sat of 50_000sat left (this node's part)"
+        assert "  [####################] 50_000sat of 50_000sat left (this node's part)" in shown
         assert run(["grant", "revoke", str(made["id"])[:12], *AT_NODE]) == 0
         assert capsys.readouterr().out == f"ended: {made['id']}\n"
         assert run(["grant", "list", *AT_NODE, "--json"]) == 0
@@ -115,6 +121,47 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert [one["must_sign"] for one in left] == [None]
     written = [record.kind for record in home.world.seats["node0"].disk]
     assert (written.count("grant"), written.count("grant-revoked")) == (2, 1)
+
+
+@pytest.mark.parametrize("is_coordinator_running", [True, False])
+def test_a_phone_and_an_air_gapped_signer_leave_no_unattended_quorum(
+    home, capsys, monkeypatch, is_coordinator_running
+):
+    world, beside = home.world, home.datadir.beside("coordinator")
+    init = ["init", "--role", "coordinator", "--name", "coord", "--kdf-memory", "19"]
+    assert (
+        run([*init, "--datadir", str(beside.root), "--listen", f"tcp://127.0.0.1:{free_port()}", *PASS]) == 0
+    )
+    PhoneBackups(beside.path).keep("node1", b"backup")
+    signer = world.roster.nodes[2].identity
+    if is_coordinator_running:
+        world.coordinator.air_gapped.add(signer)
+        handler = CoordinatorHandler(world.coordinator, world.roster.coordinators[0].identity, b"")
+        monkeypatch.setattr(Coordinator, "status", lambda _: handler._status(world.now))
+    else:
+        with opened(beside) as party:
+            party.append_records(OfflineAnswerReceived(world.now.wall_ms, signer))
+    tiers = (Path(__file__).parents[3] / "configs" / "tiers.yaml").read_text().partition("\ntests:")[0]
+    world.adopt("node0", tiers.replace("[offline]", "[role2]"))
+    with home.running():
+        assert run([*MAKE, "--sum", "1btc", "--must-sign", "node0", *AT_NODE, *PASS]) == 0
+        assert run(["grant", "list", *AT_NODE]) == 0
+    for text in capsys.readouterr():
+        assert "no quorum can use this grant unattended: 2 nodes must sign, and only node0" in text
+        assert "node1: its share is locked" in text and "node2: it cannot use a grant" in text
+        assert "above 10_000_000sat still needs the signature of role2 (or 3d" in text
+    assert run([*MAKE, *AT_NODE, *PASS, "--json"]) == 0
+    assert given(capsys)["outlook"]["needs_person"]
+
+
+@pytest.mark.parametrize(
+    ("needed", "required", "needs_person"),
+    [(2, [], False), (2, ["a"], False), (2, ["c"], True), (3, [], True)],
+)
+def test_a_second_computer_is_enough_unless_the_phone_must_sign(needed, required, needs_person):
+    assert (
+        outlook_of({"a": "this", "b": "unknown", "c": "phone"}, needed, required).needs_person is needs_person
+    )
 
 
 def test_a_part_of_nothing_is_said_at_once(home: Home, capsys: pytest.CaptureFixture[str]) -> None:

@@ -20,6 +20,7 @@ from cluster.features.airgap.admin import AIR_GAP
 from cluster.features.channels.feature import CHANNEL_KEYGEN, CHANNELS
 from cluster.features.oracles.feature import ORACLES
 from cluster.features.phone.device.backup import Papers
+from cluster.features.phone.device.granting import GrantForm, signing_roles
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.others import Others, kind_of
 from cluster.features.phone.device.running import SIGNATURE_BYTES, Running
@@ -103,6 +104,7 @@ class PhoneNode:
         self.expects_request = False
         """True while the owner has approved a draft whose signing request has not arrived."""
         self._others = Others(lambda: self.roster)
+        self._grant_form = GrantForm()
         self._answered_index = Answered(self.identity.public)
         self._previous: Node | None = None
         self._roster_exact = roster_exact
@@ -167,21 +169,7 @@ class PhoneNode:
         ownership of `seed` and wipes it.
         """
         if seed is None:
-            if request.get("do") == "others":
-                return {"others": self._others.of(text_of(request, "id"))}
-            if request.get("do") == "review-files":
-                from cluster.features.phone.device.chosen_files import review_files_at
-
-                return review_files_at(self.node, request)
-            if request.get("do") == "receive":
-                charter = called(text_of(request, "wallet"), self.wallets).first_charter
-                is_unsafe = bool(deposit_warning(self.board.history, charter))
-                return {**await self._answered(request), "is_unsafe": is_unsafe}
-            if request.get("do") == "copy":
-                raise AuthenticationError(
-                    "confirming a backup requires this phone's passkey", code="passkey-required"
-                )
-            return await self._answered(request)
+            return await self._unproven(request)
         with self.lent(seed):
             if request.get("do") == "lend":
                 self._held_until_ms = self._world.now().monotonic_ms + HELD_MS
@@ -193,7 +181,33 @@ class PhoneNode:
             if request.get("do") == "copy":
                 wallet = called(text_of(request, "wallet"), self.wallets)
                 request = ConfirmCopy(wallet.wallet_id, wallet.acknowledgement).to_json()
+            if request.get("do") == "confirm-grant":
+                request = self._grant_form.confirm(text_of(request, "id"), self.identity.sign).to_json()
             return await self._proven(request)
+
+    async def _unproven(self, request: Mapping[str, object]) -> dict[str, object]:
+        match request.get("do"):
+            case "others":
+                return {"others": self._others.of(text_of(request, "id"))}
+            case "review-files":
+                from cluster.features.phone.device.chosen_files import review_files_at
+
+                return review_files_at(self.node, request)
+            case "receive":
+                charter = called(text_of(request, "wallet"), self.wallets).first_charter
+                is_unsafe = bool(deposit_warning(self.board.history, charter))
+                return {**await self._answered(request), "is_unsafe": is_unsafe}
+            case "grant-roles":
+                return {"roles": signing_roles(self.node, request)}
+            case "draft-grant":
+                now_ms = self._world.now().wall_ms
+                return self._grant_form.draft(self.node, request, now_ms, self._world.random(32))
+            case "copy" | "confirm-grant":
+                raise AuthenticationError(
+                    "confirming a backup or a grant requires this phone's passkey", code="passkey-required"
+                )
+            case _:
+                return await self._answered(request)
 
     async def call(self, request: Request[R]) -> R:
         """Run a node control request that does not need the owner's signature, and return the parsed reply."""

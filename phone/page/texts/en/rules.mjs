@@ -56,7 +56,7 @@ export default {
   "limits.does.ask": "This device asks you.",
   "limits.does.number": "This device asks you, and you type the number shown where the payment was entered.",
   "limits.does.people": "It needs the approval of {names}.",
-  "limits.does.grant": "It needs an allowance that you gave in advance.",
+  "limits.does.grant": "It needs a grant that you gave in advance.",
   "limits.does.wait": "It waits {length}.",
   "limits.does.signers": "It must be signed by {names}.",
   "limits.does.signers.until": "It must be signed by {names}, or wait {length} without being refused.",
@@ -76,13 +76,6 @@ export default {
   },
   "limits.why.shared": "Any {t} of the {n} devices can sign, and each counts only what it signs itself. If they all have this limit, their parts keep the wallet within it.",
   "limits.why.counts": "Payments of every kind use up a part, and so do their fees.",
-
-  "limits.grants": "Allowances given in advance",
-  "limits.grant.sum": "Allowed in all",
-  "limits.grant.until": "Until",
-  "limits.grant.over": "Expired",
-  "limits.grant.payments": "Payments left",
-  "limits.grant.end": "End this allowance",
 
   "limits.upgrade": "Newer rules are available",
   "limits.upgrade.text": "They allow less for fees without asking, and ask you instead of refusing when fees are very high. Your payees are kept.",
