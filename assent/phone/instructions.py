@@ -26,6 +26,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.phone.allowance import Allowance
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
+from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
@@ -84,7 +85,7 @@ class DeviceInstructions:
         return self._offer(wallet, device, _Draft(plan, wish), has_transaction=not is_over)
 
     def draft_cancel(self, wallet: SyncedWallet, device: str, wish: DraftCancel) -> Drafted:
-        """Plan the withdrawal or cancellation of a payment that `device` started. Nothing is stored."""
+        """Plan the withdrawal or cancellation of a payment that `device` may cancel. Nothing is stored."""
         payment_id = (
             find_named(wallet.ledger, wish.name) if wish.name else _newest_unconfirmed(wallet, device)
         )
@@ -248,7 +249,7 @@ def _check_permitted(wallet: SyncedWallet, device: str, plan: Plan) -> None:
 
     Otherwise a stolen phone could withdraw every payment that moves the coins to safety.
     """
-    if device == HERE:
+    if device == HERE or (not is_own(plan.payment, device) and is_shared_withdrawal(wallet, plan)):
         return
     state = wallet.ledger.state(*(stop.payment for stop in plan.stops))
     changed = [state.payments[stop.payment].record for stop in plan.stops]

@@ -1,4 +1,4 @@
-"""The warnings on every approval screen about a request or payee that somebody refused, and about a payment that repeats.
+"""The approval screens' warnings about a request or payee that somebody refused, and about a payment that repeats.
 
 A device reads its own records first, and adds what the nodes' signed verdicts report. No decision depends on it.
 """

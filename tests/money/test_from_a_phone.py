@@ -302,6 +302,26 @@ def test_a_device_changes_only_its_own_payments(counter):
     assert code_of(counter, DraftCancel(other.id), "node2") == "not-a-payer"
 
 
+def test_a_sole_owners_device_withdraws_only_plain_unsigned_payments_of_the_others(counter, monkeypatch):
+    monkeypatch.setattr("assent.phone.shared_cancelling._node_allows", lambda wallet, txid: True)
+    for wish in (
+        DraftTransfer((Payee(MINER, 0),), everything=True),
+        replace(RENT, key="move-0123456789ab-1"),
+    ):
+        kept = start(counter, wish, "node2")
+        assert code_of(counter, DraftCancel(kept.id)) == "not-own-payment"
+        start(counter, DraftCancel(kept.id), "node2")
+    plain = start(counter, DraftTransfer((Payee(MINER, 6_000),)), "node2")
+    assert code_of(counter, DraftCancel(plain.id, on_chain=True)) == "not-own-payment"
+    assert start(counter, DraftCancel(plain.id)).status == "withdrawn"
+    assert counter(GetOverview(10)).available_sats == 300_000
+    signed = start(counter, DraftTransfer((Payee(MINER, 7_000),)), "node2")
+    drafted = counter(DraftCancel(signed.id))
+    counter.carries()
+    assert code_of(counter, ConfirmDraft(drafted.token)) in ("not-own-payment", "stale-draft")
+    assert code_of(counter, DraftCancel(signed.id)) == "not-own-payment"
+
+
 def test_a_suspended_device_may_only_look_and_an_unreadable_node_stops_everybody(counter):
     own, drafted = start(counter), counter(RENT)
     counter.wallet_service.barred = lambda: {counter.world.seats["node1"].identity.public}

@@ -259,6 +259,21 @@ def test_chosen_coins_withdraw_the_unsigned_payment_that_reserves_them(pocket):
     assert shown(pocket, unsigned)["status"] == "withdrawn"
 
 
+def test_a_cancelled_payment_cannot_be_mined_once_a_conflict_is_confirmed(pocket):
+    def listed():
+        assert run(["payments", unsigned["id"], "--datadir", "client"]) == 0
+        return pocket.capsys.readouterr().out
+
+    coin = pocket("coins")["coins"][0]["coin"]
+    unsigned = waiting(pocket, *PAY, "--coins", coin)
+    pocket("cancel")
+    pocket(*OTHER, "--coins", coin)
+    assert "cancelled, not sent (can still be mined)" in listed()
+    pocket.node.confirm()
+    assert "cancelled, not sent (not final yet)" in listed()
+    assert shown(pocket, unsigned)["status"] == "withdrawn"
+
+
 def test_an_unapproved_payment_expires_after_a_day(pocket, monkeypatch):
     payment, clock = waiting(pocket, *PAY, "--key", "order-1"), time.time
     monkeypatch.setattr(time, "time", lambda: clock() + 23 * 3600)

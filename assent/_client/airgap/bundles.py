@@ -26,6 +26,7 @@ from cluster.features.airgap.device.round_trip import rejecting_bad_messages
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
 from cluster.features.airgap.protocol.bundled_members import BundledMembers
 from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answer, read_bundle
+from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import summary
@@ -85,6 +86,7 @@ class ExportedBundle:
         acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
         concerns_nodes: True if any of these belongs to a change of nodes.
         statements: the oracles' coin statements, or None if the coordinator sought none for this signer.
+        refusals: a warning for each node on which the payment, or one of its payees, was refused.
         approvers: the online nodes whose nonces it carries.
         cooldowns: how far the signer's own looser policies have waited.
     """
@@ -102,6 +104,7 @@ class ExportedBundle:
     statements: CarriedStatements | None = None
     cooldowns: tuple[Cooldown, ...] = ()
     approvers: tuple[str, ...] = ()
+    refusals: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,6 +296,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         statements,
         cooldowns,
         tuple(roster.name_of(report.header.sender) for report in reports if _has_nonces(report)),
+        refusals=refusal_warnings(header.request_id, bundle, messages, roster),
     )
 
 

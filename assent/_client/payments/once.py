@@ -106,7 +106,7 @@ def _same_payees(earlier: Earlier) -> tuple[ClusterError, Outcome]:
     if state.status(payment) in OPEN or payment.record.kind is PaymentKind.INVOICE:
         text = f"payment {payment.short_id} can still pay this, so no other was started; {see}"
         return UsageError(text, code="payment-still-open"), Outcome.PENDING
-    text = f"payment {payment.short_id} is stopped, but can still be mined; wait until it is final, {see}"
+    text = f"payment {payment.short_id} is stopped, but that is not final; wait until it is, {see}"
     return ChainError(text, code="earlier-attempt-pending"), Outcome.PENDING
 
 

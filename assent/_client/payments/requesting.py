@@ -11,12 +11,15 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import LONG_LIFE_MS, Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting import as_usage_error
+from assent._client.payments.wording import cancel_advice
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.signing import signing
 from assent._client.signing.closing import close_requests
+from assent._client.signing.events import RemedyKnown
 from assent._client.signing.verdicts import NodeVerdict, Verdicts, has_judged, last_answers
 from assent._client.state import SyncedWallet
+from assent.events import Event
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
@@ -59,6 +62,7 @@ class CommandSigner:
     wallet: SyncedWallet
     deadline: float
     _looked_at: float = 0.0
+    _advised: str = ""
 
     def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
         """Ask for a signature, and return once it is stored or no longer wanted. Raise if the wait ends otherwise."""
@@ -73,6 +77,7 @@ class CommandSigner:
                     request_life_s(self.wallet.ledger, attempt),
                     offline=attempt.record.offline,
                     until=lambda view, verdicts: self._has_waited_enough(payment, attempt, view, verdicts),
+                    advise=lambda verdicts: self._advice(payment, verdicts),
                     is_too_short=lambda view: needs_a_week(payment, attempt, _asking_codes(view)),
                     resume="",
                 )
@@ -102,6 +107,12 @@ class CommandSigner:
     def close(self, request_ids: Sequence[bytes]) -> None:
         """Close requests, waiting only briefly for a coordinator."""
         close_requests(self.client, self.wallet.ledger.wallet_id, request_ids)
+
+    def _advice(self, payment: Payment, verdicts: Verdicts) -> list[Event]:
+        before, self._advised = self._advised, cancel_advice(payment, verdicts.summary())
+        return (
+            [RemedyKnown(self._advised)] if self._advised not in ("", before) and verdicts.willing() else []
+        )
 
     def _has_waited_enough(
         self, payment: Payment, attempt: Attempt, view: SigningView, verdicts: Verdicts

@@ -16,6 +16,7 @@ from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, P
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
     NEEDS_INTENT,
+    RULED_OUT,
     describe,
     explain_channel,
     explain_queued,
@@ -199,6 +200,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
+    elif status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
+        explanation = RULED_OUT if reason is StopReason.CONFLICT else f"{explanation}; {RULED_OUT}"
     elif state.needs_intent(payment):
         explanation = NEEDS_INTENT
     elif unsigned is not None and request is not None:
@@ -233,6 +236,12 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
     )
+
+
+def _is_ruled_out(state: PaymentState, payment: Payment) -> bool:
+    """Return True if only a reorganisation could let a payment be mined, and it is not final yet."""
+    rivals = [state.graph.rivals(attempt.txid) for attempt in payment.paying]
+    return bool(rivals) and all(rivals) and not state.is_final(payment)
 
 
 def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel: ByChannel) -> PaymentInfo:

@@ -20,7 +20,7 @@ from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.requesting import CommandSigner, collect_signatures
 from assent._client.payments.results import PaymentResult, payment_result
-from assent._client.payments.wording import shown_txid
+from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
@@ -235,6 +235,9 @@ class Wait:
 
     def _with_advice(self, error: ClusterError) -> ClusterError:
         advice = next_steps(self.wallet, self.plan.payment.id, is_again=self.is_again)
+        state, payment = self._indexed()
+        if (unsigned := state.to_request(payment)) and (cancel := cancel_advice(payment, unsigned.verdicts)):
+            return type(error)(f"{cancel}; until then: {error}", code=error.code)
         return type(error)(f"{error}; {advice}", code=error.code)
 
 

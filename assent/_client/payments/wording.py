@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
-from assent._client.signing.verdicts import awaited_text
+from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from policy.explaining.prose_words import counted
+from policy.judging.tags import OWNER_NO
 from policy.profile.wording import sats
 from taproot import Network, script_to_address
 
 __all__ = [
     "NEEDS_INTENT",
+    "RULED_OUT",
+    "cancel_advice",
     "describe",
     "explain_channel",
     "explain_queued",
@@ -54,6 +59,9 @@ NEEDS_INTENT = (
     "its coins were replaced, and a new transaction needs a new intent; repeat the payment with one"
 )
 
+RULED_OUT = "a confirmed transaction has spent its coins"
+"""Ends the explanation of a stopped payment that is not final yet. Terminals and the phone's page look for it."""
+
 _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTLCs are on their way"}
 
 
@@ -88,6 +96,16 @@ def summarise(payment: Payment, network: Network) -> str:
 def explain_stop(stop: StopRecord) -> str:
     """Return why a payment or an attempt was stopped."""
     return stop.detail or _STOPS[stop.reason]
+
+
+def cancel_advice(payment: Payment, verdicts: Iterable[NodeVerdict]) -> str:
+    """Return how to end an unsigned payment that an owner has refused, or "" for any other."""
+    refusing = [verdict.node for verdict in verdicts if OWNER_NO in verdict.codes]
+    is_plain = payment.record.kind is not PaymentKind.RESCUE and not payment.is_funding and not payment.stop
+    if not refusing or not is_plain or any(attempt.raw for attempt in payment.attempts):
+        return ""
+    where = " and ".join(refusing)
+    return f"refused on {where}: `assent cancel {payment.short_id}` ends the payment and frees its coins"
 
 
 def explain_queued(payment: Payment) -> str:

@@ -12,7 +12,7 @@ from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import RequestResumed, RequestSent, RequestSigned, SignatureReused
 from assent._client.signing.phones import known_phones
 from assent._client.signing.verdicts import Verdicts, report_news
-from assent.events import Progress
+from assent.events import Event, Progress
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
@@ -111,6 +111,7 @@ def ask(
     *,
     offline: bool = False,
     until: Callable[[SigningView, Verdicts], bool] = lambda view, verdicts: False,
+    advise: Callable[[Verdicts], list[Event]] = lambda verdicts: [],
     is_too_short: Callable[[SigningView], bool] = lambda view: False,
     resume: str = RESUME,
 ) -> tuple[SigningView, Verdicts]:
@@ -118,7 +119,8 @@ def ask(
 
     If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
     is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
-    to approve this request. See `obtain_signature` for the other arguments and the errors.
+    to approve this request. `advise` returns the caller's own events about the verdicts.
+    See `obtain_signature` for the other arguments and the errors.
     """
     verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
     quiet_until = time.monotonic() + _QUIET_S
@@ -129,6 +131,7 @@ def ask(
             if view.open and is_too_short(view):
                 raise RequestTooShort
             events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
+            events += advise(verdicts)
             for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
                 client.progress(event)
             view.resend_if_lost()

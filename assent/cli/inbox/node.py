@@ -120,6 +120,8 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
     if isinstance(matter, RequestShown):
         undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
         outlook = undo if is_blocked(approvals) else after_rejection(approvals)
+        if matter.may_cancel and matter.txid:
+            outlook = f"`assent cancel {matter.txid[:16]}` ends the payment and frees its coins; until then, {outlook}"
         call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))
 
 

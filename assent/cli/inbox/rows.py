@@ -59,6 +59,7 @@ def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, 
     """Return the short form of a request that waits for others."""
     still = still_text(approvals.still) if approvals and approvals.still else ""
     rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {local_date(expires_at_ms)}"]
+    rows += [f"  refused by: {', '.join(approvals.refused)}"] if approvals and approvals.refused else []
     rows += [f"  {awaited_line(still)}"] if still else []
     if approvals and approvals.still and approvals.still.names("carry"):
         rows.append(f"  to take it there: {carry_advice(request_id)}")

@@ -10,7 +10,7 @@ from assent._client import holdings
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import msats
+from assent._client.payments.wording import RULED_OUT, msats
 from assent._client.signing.events import awaited_line, is_only_delay, with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
@@ -199,7 +199,7 @@ def _status(payment: PaymentInfo) -> str:
         return stage if payment.final else f"{stage} (not final yet)"
     if stage in _UNPAID_STAGES:
         return _UNPAID_STAGES[stage]
-    text = payment.status.replace("_", " ")
+    text = "cancelled, not sent" if payment.status is Status.WITHDRAWN else payment.status.replace("_", " ")
     if payment.status is Status.FAILED:
         text += f": {payment.reason}"
     if payment.status is Status.AWAITING_APPROVAL and is_only_delay(payment.explanation):
@@ -211,7 +211,8 @@ def _status(payment: PaymentInfo) -> str:
         return text
     if payment.status is Status.CONFIRMED:
         return f"{text} ({payment.confirmations} of {FINAL_DEPTH} blocks)"
-    return f"{text} (not final yet)" if payment.status is Status.CANCELLED else f"{text} (can still be mined)"
+    is_ruled_out = payment.status is Status.CANCELLED or payment.explanation.endswith(RULED_OUT)
+    return f"{text} (not final yet)" if is_ruled_out else f"{text} (can still be mined)"
 
 
 def _attempt(output: Output, attempt: AttemptInfo) -> str:

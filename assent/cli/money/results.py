@@ -5,6 +5,7 @@ from __future__ import annotations
 from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
+from assent._client.payments.wording import RULED_OUT
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
@@ -31,8 +32,8 @@ def print_payment(output: Output, result: PaymentResult) -> None:
         case Status.CANCELLING:
             text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
         case Status.WITHDRAWN | Status.FAILED:
-            text = f"payment {short_id} is withdrawn, and its coins are free"
-            if not payment.final:
+            text = f"payment {short_id} is cancelled, not sent, and its coins are free"
+            if not payment.final and not payment.explanation.endswith(RULED_OUT):
                 output.talk(
                     "if it was signed and the coordinator withholds that, it can still be mined; your next payment "
                     f"rules that out at no cost, or `assent cancel {short_id} --on-chain` does now"

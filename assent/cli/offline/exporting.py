@@ -145,6 +145,9 @@ def describe_bundle(call: Call, bundle: ExportedBundle) -> dict[str, object]:
                 "before you go, check `assent status` on the oracles, and export again",
                 Level.WARNING,
             )
+    for warning in bundle.refusals:
+        facts["refusals"] = bundle.refusals
+        talk(f"  {warning}", Level.WARNING)
     for cooldown in bundle.cooldowns:
         facts["cooldowns"] = bundle.cooldowns
         for line in cooldown.lines(signer, has_payment=request_id is not None):

@@ -23,6 +23,7 @@ from cluster.admin.policies import find_changes
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
+from cluster.features.airgap.protocol.refusals import others_can_sign
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.members.board import Change
 from cluster.protocol.requests.match_words import request_words
@@ -114,9 +115,14 @@ class OwnerPrompts:
                 f"`later` postpones; the request expires {end_date(ticket.expires_at_ms)}."
             )
         approves = not self.rejects and all(self._passes(check) for check in checks_for(ticket))
-        me = ticket.wallet.charter.participant(self.signer.premises.node.me)
-        if not approves and me is not None and ticket.subject.possible_without(frozenset({me})):
-            self.tell("The other devices can still sign this payment without this one.", Level.WARNING)
+        if not approves:
+            node = self.signer.premises.node
+            if others_can_sign(ticket.subject, ticket.votes, node.roster, node.me):
+                self.tell("The other devices can still sign this payment without this one.", Level.WARNING)
+            self.tell(
+                "Carry the answer back: the other devices know of your refusal only once it is imported.",
+                Level.WARNING,
+            )
         return Answer(ticket.request_id, approves, required_number(ticket) if approves else "")
 
     def _passes(self, check: Check) -> bool:

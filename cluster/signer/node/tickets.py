@@ -335,6 +335,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signing requests and the replies to them from a new or replayed log record."""
         self.precedents.apply(entry)
+        self._contest(entry, wallet_id)
         match entry:
             case RequestRecord():
                 self._add(entry, wallet_id)
@@ -348,8 +349,6 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 self._waits.start(entry, self.live())
             case PeerRefusedRecord():
                 self.refusals.add(entry)
-            case RefusalRecord():
-                self._contest(entry, wallet_id)
             case NoticeRecord(request_id=request_id, text=text):
                 self._notified[request_id, text] = None
             # The record of an archived request is retained only for its address indexes.
@@ -442,7 +441,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.reopen(ticket.request_id)
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
-    def _contest(self, entry: RefusalRecord, wallet_id: bytes) -> None:
+    def _contest(self, entry: Body, wallet_id: bytes) -> None:
+        """Mark the owner's approval if this record says that another node's owner has refused its spend."""
+        if not isinstance(entry, RefusalRecord):
+            return
         reply = self.answers.get(entry.spend_id)
         if reply and entry.payments and self._wallets[wallet_id].charter.participant(entry.party) is not None:
             self.answers[entry.spend_id] = replace(

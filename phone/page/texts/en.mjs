@@ -6,9 +6,10 @@ import errors from "./en/errors.mjs";
 import invoices from "./en/invoices.mjs";
 import joining from "./en/joining.mjs";
 import payments from "./en/payments.mjs";
+import refusals from "./en/refusals.mjs";
 import settings from "./en/settings.mjs";
 import wallet from "./en/wallet.mjs";
 
 export const locale = "en-GB";
 
-export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...settings, ...wallet };
+export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...refusals, ...settings, ...wallet };

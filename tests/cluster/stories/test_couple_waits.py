@@ -156,6 +156,7 @@ def test_signers_that_missed_the_rejection_are_shown_it_before_they_are_ordered_
     view = world.pays()
     world.approve(view, ANN, SPARE)
     world.coordinator._activity.tick = lambda turn: None  # the periodic copies of the verdicts are lost
+    world.coordinator.refusals.tick = lambda turn: None
     world.reject(view, BOB)
     assert world.judgement(view, ANN).approves
     world.later(3 * DAY_MS)

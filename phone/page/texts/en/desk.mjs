@@ -278,7 +278,7 @@ export default {
   "desk.status.awaiting_approval": "Needs approval",
   "desk.status.cancelling": "Cancelling",
   "desk.status.cancelled": "Cancelled",
-  "desk.status.withdrawn": "Cancelled",
+  "desk.status.withdrawn": "Cancelled, not sent",
   "desk.status.refused": "Refused",
   "desk.status.expired": "Expired",
   "desk.status.failed": "Stopped",

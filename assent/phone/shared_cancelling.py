@@ -1,0 +1,48 @@
+"""Decides whether one of a sole owner's devices may withdraw a payment that another one started.
+
+A stolen device can delay such payments until it is suspended. It cannot touch what takes the coins to safety.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from assent._client.members.boards import node_beside
+from assent._client.payments.plan import Plan
+from assent._client.state import SyncedWallet
+from assent.node import Node
+from cluster.admin.pending import RequestShown
+from cluster.errors import ClusterError
+from cluster.protocol.records.payments import Origin, PaymentKind, Role
+
+__all__ = ["is_shared_withdrawal"]
+
+
+def is_shared_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
+    """Return True if a plan only withdraws a plain, unsigned payment, and the node beside the client allows that."""
+    record = plan.payment
+    if (
+        plan.role is not Role.CANCEL
+        or plan.attempt is not None
+        or [stop.payment for stop in plan.stops] != [record.id]
+    ):
+        return False
+    payment = wallet.ledger.state(record.id).payments[record.id]
+    return (
+        record.kind in (PaymentKind.PAY, PaymentKind.INVOICE)
+        and record.origin in (Origin.TERMINAL, Origin.DEVICE)
+        and not (
+            payment.members or record.key.startswith("move-")
+        )  # a part of a wallet move can be a payment
+        and bool(payment.attempts)
+        and not any(attempt.raw for attempt in payment.attempts)
+        and _node_allows(wallet, payment.attempts[-1].txid[::-1].hex())
+    )
+
+
+def _node_allows(wallet: SyncedWallet, txid: str) -> bool:
+    party = wallet.ledger.party
+    with suppress(ClusterError):
+        if party is not None and (datadir := node_beside(party.datadir)) is not None:
+            return any(isinstance(it, RequestShown) and it.may_cancel for it in Node(datadir).find(txid))
+    return False

@@ -1,0 +1,243 @@
+"""A refusal on one of an owner's three devices reaches the other two, under the ready tiers."""
+
+from pathlib import Path
+
+import pytest
+from worlds.air_gapped import DAY_MS, SafeWorld, forged, needing
+from worlds.couples import HOUR_MS, CoupleWorld
+from worlds.started import RESCUE
+
+from cluster.admin.node_queries import NodeQueries
+from cluster.admin.precedent_lines import refusals_of_draft
+from cluster.admin.request_shown import request_shown
+from cluster.coordinator.refusals import MAX_STORED
+from cluster.features.airgap.device.envelope import unwrap
+from cluster.features.airgap.protocol.bundles import read_bundle
+from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_warnings
+from cluster.features.pairing.protocol.set_ups import with_rescue
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.offline import Outcome
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+
+LARGER, LARGEST = 5_000_000, 3_000_000_000
+CONFIGS = Path(__file__).parents[3] / "configs"
+
+
+class Three(CoupleWorld):
+    def __init__(self):
+        super().__init__(air_gapped=True, phone="phone")
+
+    def name_nodes(self):
+        return ("home", "phone", "safe")
+
+    def adopt(self, name, policy):
+        text = (
+            (CONFIGS / ("drawer.yaml" if name == "safe" else "tiers.yaml"))
+            .read_text()
+            .partition("\ntests:")[0]
+        )
+        SafeWorld.adopt(self, name, with_rescue(text, RESCUE).replace("[offline]", "[role2]"))
+
+    def at(self, name):
+        return self.keepers[name].visit.node if name == "safe" else self.node(name)
+
+    def shown(self, view, name):
+        node = self.at(name)
+        return request_shown(node, node.judge, node.ticket(view.subject.request_id), self.now)
+
+    def refusals(self, view, name):
+        return [line.partition(": ")[2] for line in self.shown(view, name).warnings if "ELSEWHERE" in line]
+
+    def signer_says(self, view, *, yes, carrier="client"):
+        self.keepers["safe"].yes = yes
+        told = self.hand_in(self.visit(self.export(view, "safe", at=carrier)), carrier)
+        self.run(ms=2_000)
+        return told.outcome
+
+    def reopen(self, *names):
+        for name in names:
+            if self.seats[name].machine is not None:
+                self.snapshot(name)
+            self.restart(name)
+        self.run(ms=12_000)
+
+    def approved_at_home(self, sats, **terms):
+        view = self.pays(sats, **terms)
+        self.approve(view, "home")
+        return view
+
+    def exported_warnings(self, view):
+        header, bundle, messages = read_bundle(unwrap(self.export(view, "safe")).bundle, self.roster, None)
+        return refusal_warnings(header.request_id, bundle, messages, self.roster)
+
+    def show(self, name, entry):
+        node = self.node(name)
+        self.perform(
+            name, node.visited(lambda turn: node.signing.receive_votes(entry, turn), self.now, self.entropy())
+        )
+
+
+@pytest.fixture
+def world():
+    return Three()
+
+
+@pytest.mark.parametrize("carrier", ["client", "phone"])
+def test_the_signers_no_is_shown_on_home_and_phone_at_once(world, carrier):
+    view = world.approved_at_home(LARGER)
+    assert world.signer_says(view, yes=False, carrier=carrier) is Outcome.REFUSED
+    for name in ("home", "phone"):
+        assert world.refusals(view, name) == ["you refused this payment on safe"]
+        assert world.shown(view, name).approvals.refused == ["safe"]
+
+
+def test_a_phone_that_was_closed_shows_it_hours_later_after_restarts(world):
+    world.switch_off("phone")
+    view = world.approved_at_home(LARGER)
+    world.signer_says(view, yes=False)
+    world.later(9 * HOUR_MS)
+    world.reopen("coord", "home", "phone")
+    for name in ("home", "phone"):
+        assert world.refusals(view, name) == ["you refused this payment on safe"]
+        assert world.shown(view, name).approvals.refused == ["safe"]
+
+
+def test_the_phones_no_is_in_the_export_and_on_the_signer_hours_later_after_restarts(world):
+    view = world.pays(LARGER)
+    world.reject(view, "phone")
+    world.switch_off("phone")
+    world.later(9 * HOUR_MS)
+    world.reopen("coord", "home")
+    world.approve(view, "home")
+    assert world.exported_warnings(view) == ("REFUSED ELSEWHERE: this payment was refused on phone",)
+    world.visit(world.export(view, "safe"))
+    assert world.refusals(view, "safe") == ["you refused this payment on phone"]
+
+
+def test_a_new_draft_shows_the_refusal_once_on_a_signer_that_never_saw_the_request(world):
+    world.reject(world.pays(LARGER), "phone")
+    world.switch_off("phone")
+    again = world.approved_at_home(LARGER + 1, coin=2)
+    assert "phone" in world.exported_warnings(again)[0]
+    world.visit(world.export(again, "safe"))
+    for name in ("home", "safe"):
+        [line] = world.refusals(again, name)
+        assert "5_000_000sat to this payee on phone" in line
+
+
+@pytest.mark.parametrize("phone_saw_it", [False, True])
+def test_the_signers_no_ends_the_wait_for_good_and_a_mistaken_one_is_taken_back(world, phone_saw_it):
+    if not phone_saw_it:
+        world.switch_off("phone")
+    view = world.approved_at_home(LARGEST)
+    world.switch_off("phone")
+    world.signer_says(view, yes=False)
+    world.later(4 * DAY_MS)
+    world.reopen("coord", "home")
+    world.reopen("phone")
+    phone = world.node("phone")
+    assert not phone.signing.tickets.live()
+
+    again = world.pays(LARGEST)
+    assert "on safe" in refusals_of_draft(phone, phone.judge, again.subject, world.now)[0]
+    world.approve(again, "home", "phone")
+    world.later(4 * DAY_MS)
+    assert not world.is_paid(again)
+    for name in ("home", "phone"):
+        assert world.judgement(again, name).conditions.roles == ("role2",)
+        assert len(world.refusals(again, name)) == 1
+
+    assert world.signer_says(again, yes=True) is Outcome.FINAL
+    third = world.pays(LARGER, coin=2)
+    assert world.refusals(third, "home") == world.refusals(third, "phone") == []
+
+
+def test_unlocking_the_phone_does_not_send_what_it_approved_before_the_refusal(world):
+    view = world.pays(LARGER)
+    world.approve(view, "phone")
+    world.switch_off("phone")
+    world.approve(view, "home")
+    world.signer_says(view, yes=False)
+    world.reopen("phone")
+    assert not world.is_paid(view)
+    assert world.judgement(view, "phone").asks_owner
+    world.approve(view, "phone")
+    assert world.is_paid(view)
+
+
+@pytest.mark.parametrize("stolen", ["phone", "safe"])
+def test_a_stolen_devices_refusal_does_not_stop_the_rescue(world, stolen):
+    coins = [Coin(OutPoint(b"r" * 32, 0), LARGEST + 500, WalletPath(0, 0))]
+    sweep = [Payment(address_to_script(RESCUE, Network.REGTEST), LARGEST)]
+    view = world.asks(build_psbt(world.wallet.public, coins=coins, payments=sweep, fee_sats=500))
+    assert not world.shown(view, "home").may_cancel
+    world.approve(view, "home")
+    if stolen == "phone":
+        world.reject(view, "phone")
+        world.signer_says(view, yes=True)
+    else:
+        world.signer_says(view, yes=False)
+        world.approve(view, "phone")
+    assert world.is_paid(view)
+
+
+def test_only_a_sole_owner_is_offered_to_cancel(world):
+    assert world.shown(world.pays(LARGER), "phone").may_cancel
+    couple = CoupleWorld()
+    view, node = couple.pays(), couple.node("node0")
+    couple.reject(view, "node2")
+    shown = request_shown(node, node.judge, node.ticket(view.subject.request_id), couple.now)
+    assert not shown.may_cancel
+    assert "REFUSED ELSEWHERE: the owner of node2 refused this payment" in shown.warnings
+
+
+def test_a_replayed_verdict_takes_no_refusal_back_and_a_forged_one_adds_none(world):
+    view = world.pays(LARGER)
+    job = world.coordinator.signing.jobs.whole[view.subject.request_id]
+    asking = job.verdicts[world.key("phone")][1]
+    world.reject(view, "phone")
+    refusal = job.verdicts[world.key("phone")][1]
+    world.stop("coord")
+    world.reopen("home")
+    for verdict in (
+        asking,
+        forged(world, refusal, by="coord"),
+        forged(world, refusal, by="safe", spend_id=bytes(32)),
+    ):
+        for request_id in (job.request_id, bytes(32)):
+            world.show("home", ActivityEntry(request_id, job.request, (verdict,), (), None))
+    assert world.refusals(view, "home") == ["you refused this payment on phone"]
+
+
+def test_an_owner_can_take_a_refusal_back_but_cannot_fill_the_disks(world):
+    view = world.pays(LARGER)
+    for count in range(8):
+        world.reject(view, "phone")
+        world.approve(view, "phone")
+        assert count or world.refusals(view, "home") == []
+    for name, kind in (("coord", "kept-verdict"), ("home", "refusal")):
+        assert sum(record.kind == kind for record in world.seats[name].disk) == MAX_STORED
+
+
+@pytest.mark.parametrize(
+    ("sats", "phone_refuses", "can"), [(LARGER, False, True), (LARGER, True, False), (LARGEST, False, False)]
+)
+def test_the_signer_knows_whether_the_others_can_sign_without_it(world, sats, phone_refuses, can):
+    view = world.approved_at_home(sats)
+    if phone_refuses:
+        world.reject(view, "phone")
+    world.signer_says(view, yes=False)
+    votes = world.at("safe").ticket(view.subject.request_id).votes
+    assert others_can_sign(view.subject, votes, world.roster, world.key("safe")) is can
+
+
+def test_no_screen_is_asked_about_a_payment_that_a_required_node_refused():
+    world = CoupleWorld()
+    for name in world.node_names:
+        SafeWorld.adopt(world, name, needing("role2").replace("then: approve", "then: ask"))
+    world.later(1_000)
+    view, node = world.asks(), world.node("node0")
+    queries = NodeQueries(node, b"", node.judge, list)
+    assert queries.pending(world.now)
+    world.reject(view, "node2")
+    assert not queries.pending(world.now)
