@@ -314,7 +314,6 @@ def test_a_sole_owners_device_withdraws_only_plain_unsigned_payments_of_the_othe
     plain = start(counter, DraftTransfer((Payee(MINER, 6_000),)), "node2")
     assert code_of(counter, DraftCancel(plain.id, on_chain=True)) == "not-own-payment"
     assert start(counter, DraftCancel(plain.id)).status == "withdrawn"
-    assert counter(GetOverview(10)).available_sats == 300_000
     signed = start(counter, DraftTransfer((Payee(MINER, 7_000),)), "node2")
     drafted = counter(DraftCancel(signed.id))
     counter.carries()

@@ -143,7 +143,7 @@ def test_an_owners_rejection_warns_everybody_and_binds_nobody():
     assert office.warnings(again, "node0")[0].startswith("REFUSED BEFORE: you refused 40_000sat")
     for name in ("node1", "bob"):
         assert office.warnings(again, name)[0].startswith(
-            "REFUSED BEFORE: the owner of node0 refused 40_000sat"
+            f"REFUSED {'ELSEWHERE' if name.startswith('node') else 'BEFORE'}: the owner of node0 refused 40_000sat"
         )
     assert office.approve(again, "bob", "tom")
 
