@@ -66,7 +66,7 @@ class Owner:
 
     def signs(self, address=FRIEND):
         at = self.safe.gives("sign", str(self.drive))
-        while (prompt := at.see(r"The amount: |Its fee: |the address: |device: |Signed\.")[0]).endswith(": "):
+        while (prompt := at.see(r"The amount: |Its fee: |the address: |showed: |Signed\.")[0]).endswith(": "):
             if "amount" in prompt or "fee" in prompt:
                 lead = "pay" if "amount" in prompt else "fee"
                 at.type(re.search(rf"\n  {lead} .*?([\d,]+ sat)", at.screen)[1])
@@ -119,7 +119,7 @@ def owner(tmp_path_factory):
 
 def test_it_ends_if_the_online_devices_sign_meanwhile(owner):
     at = owner.pays("0.01btc")
-    listed = owner.devices.run("home", "pending").stdout
+    listed = owner.devices.run("home", "pending").stderr
     assert "the air-gapped signer offline must sign" in listed and "owner of phone" not in listed
     owner.approves_on("phone")
     owner.sees_sent(at)
@@ -185,6 +185,16 @@ def test_it_ends_if_the_payment_is_cancelled_or_refused(owner):
     refusing.answer("Passphrase: ", "the passphrase of offline")
     assert (refusing.end(), at.end()) == (0, 4), at.screen
     eventually(lambda: newest_payment(owner.safe)["status"] == "failed")
+
+
+def test_a_refusal_on_the_phone_stops_it_until_it_is_repeated(owner):
+    at = owner.pays("0.75btc")
+    assert owner.devices.run("phone", "refuse", owner.payment()["request_id"]).returncode == 0
+    assert at.end() == 4 and "phone refused meanwhile" in at.screen, at.screen
+    at = owner.pays("0.75btc", approves=False)
+    at.see("(?s)refused by phone.*Waiting for the answer")
+    owner.signs()
+    owner.sees_sent(at)
 
 
 def test_a_plain_payment_and_its_bump_name_the_command_and_a_cancellation_needs_no_trip(owner):

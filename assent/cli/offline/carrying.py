@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from contextlib import suppress
 from pathlib import Path
 
 from assent._client.airgap.bundles import SignedByOffline
@@ -103,8 +102,10 @@ def _trip(call: Call, relay: Relay, folder: Path, request_id: bytes, signer: str
 
 def _pay(trip: RoundTrip, payment: CarriedPayment) -> PaymentResult:
     trip.is_signed = payment.is_signed
-    with suppress(RequestOver):  # the payment's own state says what happened
+    try:
         _run(trip)
+    except RequestOver as over:
+        trip.call.output.talk(f"No round trip is needed any more: {over}")
     return payment.finish()
 
 

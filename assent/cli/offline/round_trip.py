@@ -22,9 +22,10 @@ from assent._client.airgap.relay import Relay
 from assent._client.members.news import members_if_known
 from assent._device.airgap.trip_checks import export_request, obstacle, own_request
 from assent._device.approvals import approve_matter
+from assent._device.inbox.lock_times import with_lock_distance
 from assent.cli.inbox.rows import matter_rows
 from assent.cli.offline.exporting import describe_bundle
-from assent.cli.offline.folder import Folder
+from assent.cli.offline.folder import POLL_S, Folder
 from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import carry_rows, people_in
@@ -40,6 +41,7 @@ __all__ = ["RequestOver", "RoundTrip"]
 
 _LOOK_EVERY_S = 1.0
 _EXPORT_EVERY_S = 2.0
+_VOTES_S = 2.0
 
 
 class RequestOver(Exception):
@@ -68,10 +70,12 @@ class RoundTrip:
     _said: set[str] = field(default_factory=set)
     _looked_at: float = 0.0
     _was_approved: bool = False
+    _refusing: set[str] | None = None
 
     def run(self) -> SignedByOffline:
         """Return the signed transaction. Raise RequestOver if the request ends in another way."""
         folder, pattern = Folder(self.path, self.call.output.talk), "from-*.bundle"
+        self._await_votes()
         self._check()
         self._step(1, "approve the payment on this device")
         self._approve()
@@ -86,7 +90,7 @@ class RoundTrip:
                 3, f"take the drive to {bundle.signer}, run `assent offline sign FOLDER`, and bring it back"
             )
             self.call.output.talk(f"Waiting for the answer. After Ctrl-C, `{self.resume}` goes on from here.")
-            result = folder.wait(pattern, self._import, self._check)
+            result = folder.wait(pattern, self._import, self._check_if_due)
         return result
 
     def remove_files(self) -> None:
@@ -120,9 +124,11 @@ class RoundTrip:
             code="not-running",
         )
 
+    def _check_if_due(self) -> None:
+        if time.monotonic() >= self._looked_at + _LOOK_EVERY_S:
+            self._check()
+
     def _check(self) -> None:
-        if time.monotonic() < self._looked_at + _LOOK_EVERY_S:
-            return
         self._looked_at = time.monotonic()
         if self.is_signed():
             raise RequestOver("this request is already signed")
@@ -132,10 +138,27 @@ class RoundTrip:
             raise RequestOver(obstacle(self.relay.datadir, request))
         if self._was_approved and (cause := obstacle(self.relay.datadir, request)):
             raise Refused(f"the round trip has ended: {cause}", code="refused-by-nodes")
-        if request.approvals and request.approvals.refused:
-            self._say_once(
-                f"refused on {', '.join(request.approvals.refused)}; `assent cancel` stops the payment"
+        self._check_refusals(request.approvals.refused if request.approvals else [])
+
+    def _check_refusals(self, refusing: list[str]) -> None:
+        """Stop at a refusal that is newer than this command, so that nothing is sent before the owner knows of it."""
+        cancel = f"`assent cancel {self.request_id.hex()[:16]}` stops the payment"
+        if self._refusing is not None and (new := sorted(set(refusing) - self._refusing)):
+            raise Refused(
+                f"{' and '.join(new)} refused meanwhile; {cancel}, and `{self.resume}` goes on all the same",
+                code="refused-by-nodes",
             )
+        if self._refusing is None and refusing:
+            self._say_once(f"refused by {' and '.join(refusing)}; {cancel}")
+        self._refusing = set(refusing)
+
+    def _await_votes(self) -> None:
+        """Give the other nodes' verdicts a moment to reach this one, since the owner must see a refusal."""
+        deadline = time.monotonic() + _VOTES_S
+        while (
+            time.monotonic() < deadline and (own := self._own()) and own.approvals and own.approvals.unknown
+        ):
+            time.sleep(POLL_S)
 
     def _approve(self) -> None:
         """Ask for the owner's approval if the node waits for it. A script gives it with `assent approve`."""
@@ -151,7 +174,8 @@ class RoundTrip:
 
     def _ask_owner(self, node: Node, request: RequestShown) -> None:
         advice = carry_rows(request, request.approvals)[:1]
-        for text, level in matter_rows(request, people_in(members_if_known(node.datadir))):
+        shown = with_lock_distance(node.datadir, request)
+        for text, level in matter_rows(shown, people_in(members_if_known(node.datadir))):
             if text not in advice and not (self.is_requester and text.startswith("  number: ")):
                 self.call.output.talk(text, level)
         if not confirmed_by_user("Approve? Type yes"):
@@ -200,7 +224,7 @@ class RoundTrip:
             return None
         if answered != self.request_id:
             raise UsageError(f"it answers another request, {answered.hex()[:16]}", code="wrong-request")
-        self.is_signed()  # it raises if the payment was withdrawn a moment ago
+        self._check()  # the payment may have been withdrawn or refused a moment ago
         self._step(4, "import the answer, and finish the payment")
         try:
             result = import_answer(self.relay, content.answer, self.call.output.report)
