@@ -105,15 +105,15 @@ def test_its_own_looser_policy_says_when_to_bring_a_new_bundle(safe):
     assert re.search(f"(?s)waits until {DATE}.*{NEW_BUNDLE}", round_trip(safe))
     screen = typed(safe.devices, "offline", "pending")
     assert NEW_BUNDLE in screen and re.search(f"its cooldown ends on {DATE}", screen), screen
-    imported = typed(safe.devices, "home", "offline", "import", safe.back)
+    imported = safe.devices.run("home", "offline", "import", safe.back).stderr
     assert "Open the app now, or start the node, on: phone" in imported
-    screen = typed(safe.devices, "home", "offline", "export", "--out", "early.bundle")
+    screen = safe.devices.run("home", "offline", "export", "--out", "early.bundle").stderr
     assert re.search(f"(?s)is NOT over: home has counted .*after {DATE}", screen), screen
 
 
 def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_same_trip(safe):
     devices = safe.devices
-    at_home(safe, "policy", "allow", FRIEND)
+    at_home(safe, "policy", "allow", FRIEND, "--yes")
     changes = json.loads(devices.run("home", "policy", "changes", "--json").stdout)["changes"]
     [change] = [change["id"][:16] for change in changes if change["own"]]
     at_home(safe, "cancel")
@@ -126,8 +126,8 @@ def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_sa
         assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}`", screen), screen
     print(typed(devices, "offline", "policy", "cancel", change))
     assert "home has not confirmed" in typed(devices, "offline", "pending")
-    print(typed(devices, "home", "offline", "import", f"from-offline-{change[:8]}.bundle"))
-    assert change not in typed(devices, "home", "pending")
+    print(devices.run("home", "offline", "import", f"from-offline-{change[:8]}.bundle").stderr)
+    assert change not in devices.run("home", "pending", "--json").stdout
     round_trip(safe)
     assert change not in typed(devices, "offline", "pending")
 

@@ -7,7 +7,7 @@ import { asker, firstDevice, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
 import { actionWords, labelOf, quantity, tierTitle } from "./limit-words.mjs";
-import { ownChanges } from "./proposal.mjs";
+import { waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
 function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
@@ -92,7 +92,7 @@ export async function limits(app, { wallet }) {
     back: app.back,
     body: [
       await clock(app, t("limits.clock")),
-      ownChanges(app, status.policy_changes, wallet),
+      waitingChanges(app, status.policy_changes, wallet),
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),

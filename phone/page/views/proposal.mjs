@@ -127,7 +127,7 @@ async function looserRules(app, matter, answer) {
   const isListed = !review && matter.direction !== "unreadable";
   return {
     title: t(own ? "proposal.banner.own" : "proposal.banner.other", { name }),
-    lead: t(own ? "proposal.own.lead" : "proposal.other.lead", { name }),
+    lead: t(own ? "proposal.own.lead" : can.includes("cancel") ? "proposal.other.lead" : "proposal.cannot.lead", { name }),
     body: [
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
       obstacle(matter),
@@ -165,4 +165,3 @@ export async function proposal(app, { id }) {
 }
 proposal.live = true;
 proposal.dated = true;
-export const ownChanges = waitingChanges;

@@ -56,6 +56,7 @@ export default {
   "proposal.banner.due": "Its wait may be over.",
   "proposal.cannot": "This device cannot stop the change, because the rules of {name} do not allow that. Only {names} can.",
   "proposal.cannot.stolen": "If {name} may be stolen, freeze the wallet and replace that device. This device's own rules do not change.",
+  "proposal.cannot.lead": "This may let {name} sign more than today.",
   "proposal.freeze": "Freeze the wallet",
   "proposal.unconfirmed": "You stopped the change, but {name} has not confirmed that yet. It does so once your answer reaches it.",
   "proposal.silent": "{name} has not announced this lately, so it may have ended. Look on that device.",
