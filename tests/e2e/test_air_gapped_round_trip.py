@@ -11,6 +11,7 @@ import pytest
 from e2e.joined import FRIEND, QUICK, Devices
 from e2e.offline_device import Safe, joins
 from e2e.test_air_gapped_signer import Miner, at_home, newest_payment
+from e2e.test_inbox_air_gapped import typed
 from e2e.tour import free_port
 from worlds.waiting import eventually
 
@@ -43,7 +44,7 @@ class Owner:
         self.safe, self.miner, self.devices = safe, miner, safe.devices
         self.drive = self.devices.root / "drive"
         self.drive.mkdir()
-        self.terminals = []
+        self.terminals, self.wallet = [], "savings"
 
     def runs(self, *words):
         at = self.devices.begin("home", *words)
@@ -52,7 +53,9 @@ class Owner:
         return at
 
     def pays(self, amount, *, approves=True):
-        at = self.runs("pay", FRIEND, amount, *FEE, "--offline", "--out", str(self.drive))
+        at = self.runs(
+            "pay", FRIEND, amount, *FEE, "--offline", "--out", str(self.drive), "--wallet", self.wallet
+        )
         if approves:
             at.answer("Approve. Type yes: ", "yes")
             at.see("Waiting for the answer")
@@ -75,7 +78,7 @@ class Owner:
         assert at.end() == 0 and at.screen.count("Passphrase: ") == 1, at.screen
 
     def payment(self):
-        listed = self.devices.run("home", "payments", "--json", "--wallet", "savings")
+        listed = self.devices.run("home", "payments", "--json", "--wallet", self.wallet)
         return json.loads(listed.stdout)["payments"][-1]
 
     def sees_sent(self, at, *, mines=True):
@@ -99,7 +102,7 @@ class Owner:
         return done.stderr
 
     def starts_home(self):
-        self.runs("run").see("running on this device")
+        at_home(self.safe, "run", "--background")
 
 
 @pytest.fixture(scope="module")
@@ -197,7 +200,7 @@ def test_a_refusal_on_the_phone_stops_it_until_it_is_repeated(owner):
     owner.sees_sent(at)
 
 
-def test_a_plain_payment_and_its_bump_name_the_command_and_a_cancellation_needs_no_trip(owner):
+def test_a_plain_payment_its_bump_and_its_cancellation_can_be_carried(owner):
     screen = at_home(owner.safe, "pay", FRIEND, "0.8btc", *FEE, "--wait", "0s", exit_code=5)
     command = f"assent offline carry {owner.payment()['request_id'][:16]} --out FOLDER"
     assert "the air-gapped signer offline must sign" in screen and command in screen, screen
@@ -210,7 +213,7 @@ def test_a_plain_payment_and_its_bump_name_the_command_and_a_cancellation_needs_
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at, mines=False)
-    screen = at_home(owner.safe, "cancel", "--fee", "9sat/vB", "--wait", "0s", exit_code=5)
+    at_home(owner.safe, "cancel", "--fee", "9sat/vB", "--wait", "0s", exit_code=5)
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at)
@@ -224,11 +227,32 @@ def test_a_request_that_expires_soon_is_pointed_out(owner):
     assert at.end() == 4
 
 
+def test_a_part_of_a_move_can_be_carried(owner):
+    safe, devices = owner.safe, owner.devices
+    move = owner.runs("wallet", "move", *FEE, "--wait", "0s")
+    proposal = move.see(r"assent approve (\w{8,})")[1]
+    for name in ("home", "phone"):
+        typed(devices, name, "approve", proposal, "--yes")
+    for answers in (("yes",), (), ()):
+        safe.export()
+        typed(devices, "offline", "offline", "sign", safe.there, "--out", safe.back, answers=answers)
+        devices.run("home", "offline", "import", safe.back, "--out", safe.there)
+    for name in ("home", "phone"):
+        copy = str(devices.root / f"{name}.json")
+        typed(devices, name, "backup", "export", copy, "--wallet", "savings-2")
+        typed(devices, name, "backup", "check", copy)
+    assert move.end() == 5 and "assent offline carry" in move.screen, move.screen
+    at = owner.carries(owner.payment())
+    owner.signs(re.search(r" to (bcrt1p\w+)", at.screen)[1])
+    owner.sees_sent(at)
+    owner.wallet = "savings-2"
+
+
 def test_a_freeze_ends_it_and_a_rescue_can_be_carried(owner):
     at = owner.pays("0.9btc")
     assert owner.devices.run("home", "freeze").returncode == 0
     assert at.end() == 4 and "frozen" in at.screen, at.screen
-    rescue = owner.runs("rescue", "--fee-rate", "2sat/vB")
+    rescue = owner.runs("rescue", "--fee-rate", "2sat/vB", "--wallet", owner.wallet, "--to", RESCUE)
     rescue.see("assent approve")
     at = owner.carries(eventually(lambda: (payment := owner.payment())["request_id"] and payment))
     owner.signs(RESCUE)
