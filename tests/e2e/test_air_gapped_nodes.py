@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 from e2e.joined import QUICK
+from e2e.stick import Stick
 from e2e.terminals import Person, Terminal
 from e2e.test_newcomers import Office, compare
 from e2e.warm import WarmCluster
@@ -96,6 +97,30 @@ def pairs(carrier, inviter, device, holders=3):
     assert at.end() == 0, at.screen
     assert carrier.hand_in()["state"] == "agreed"
     return dict(re.findall(r"(\d+)\. +([a-z]+)", at.screen.partition("words of this fingerprint")[2]))
+
+
+def test_a_newcomer_joins_through_a_folder_with_one_command_on_each_side(carrier):
+    stick = Stick(carrier.cluster.root)
+    carrier.cluster.run("office", "stop").need()
+    policy = carrier.cluster.root / "safe.yaml"
+    policy.write_text(QUICK_CHANGE)
+    options = ("--air-gapped", "--spare", "spare", "--policy", str(policy), "--out", stick.at_home)
+    inviter = carrier.types("home", "member", "replace", "office", "--lost", *options)
+    inviter.see("Step 1 of 6")
+    stick.carry()
+    at = carrier.types("safe", "offline", "join", stick.at_signer, *QUICK)
+    Person(carrier.cluster.root, "safe").sets_up(at)
+    for step in (2, 3, 4, 5):
+        (inviter if step % 2 else at).see(f"Step {step} of 6")
+        stick.carry()
+    inviter.seen = 0
+    compare(inviter, at)
+    at.answer("Join with this policy.*: ", "y")
+    at.see("Step 6 of 6")
+    stick.carry()
+    carrier.unlocks("home", inviter)
+    assert (at.end(), inviter.end()) == (0, 0), inviter.screen
+    assert "Passphrase: " not in at.screen and carrier.shown().changes
 
 
 def test_a_lost_node_is_replaced_by_an_air_gapped_one_with_the_air_gapped_spares_share(carrier):

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from worlds.pairings import fresh_invitation, meet, raises_code, table, three
+from worlds.pairings import computer, fresh_invitation, meet, raises_code, seat, table
 
 from cluster.errors import Misbehaviour, Refused, StateError, Waiting
 from cluster.features.pairing.protocol.keygen import (
@@ -25,7 +25,7 @@ from cluster.protocol.messages.states import Stage
 @pytest.fixture
 def keygen() -> Keygen:
     invitation = fresh_invitation()
-    seats = three(invitation)
+    seats = seat(invitation, "home"), computer(invitation, "office"), computer(invitation, "spare")
     meet(table(invitation, seats[0]), *seats)
     return Keygen(seats[0].read)
 

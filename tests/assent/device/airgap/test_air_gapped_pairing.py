@@ -1,0 +1,150 @@
+"""An air-gapped signer pairs in three round trips, opens for one plan, and loses nothing to a wrong bundle."""
+
+import os
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds.pairings import READY, fresh_invitation, meet, raises_code, seat, table
+
+from assent._device.joining import relay
+from assent._device.joining.air_gapped import AnotherPairing, AnsweredBefore, EarlyCode, answer_pairing
+from cluster.errors import Misbehaviour, UsageError
+from cluster.features.airgap.device.envelope import ServerEnvelope
+from cluster.features.pairing.protocol.keygen import PATIENCE_MS, Keygen, NodeView, Wait
+from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
+from cluster.features.pairing.protocol.plan import Plan
+from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
+from cluster.process.party import unseal_seed
+from cluster.protocol.messages.codec import decode, encode
+
+
+class SetUp:
+    """A pairing of home, phone and the signer whose data is in `root`."""
+
+    def __init__(self, root):
+        invitation, wish = fresh_invitation(), RequestedWallet("solo", "savings", 2, ("offline",))
+        self.online = self.home, self.phone = seat(invitation, "home"), seat(invitation, "phone")
+        self.root, self.server, self.said, self.events = root, table(invitation, self.home), b"", []
+        self.server.make = lambda parts, commitments, _: make_plan(
+            wish,
+            parts,
+            self.server.wanted.beside,
+            commitments,
+            READY,
+            cluster_id=os.urandom(32),
+            wallet_id=os.urandom(32),
+        )
+        meet(self.server, *self.online)
+
+    def bundle(self, **changes):
+        self.server.receive(self.said, 0)
+        meet(self.server, *self.online)
+        reply = replace(decode(self.server.receive(self.said, 0), ServerReply), **changes)
+        return ServerEnvelope(self.server.meeting, encode(reply))
+
+    def reads(self, bundle):
+        owner = SimpleNamespace(
+            device_name=lambda suggestion: suggestion,
+            new_passphrase=lambda: b"passphrase",
+            record_seed_phrase=lambda name, words: None,
+            unlock=lambda datadir: (b"passphrase", unseal_seed(datadir, b"passphrase")),
+            review_plan=lambda review: True,
+            confirmation_code=lambda name, is_retry: " ".join(self.phone.own),
+        )
+        return answer_pairing(self.root, None, bundle, owner, self.events.append, 19, takes_name=True)
+
+    def trips(self, count):
+        for _ in range(count):
+            self.said = self.reads(self.bundle()).message
+        self.bundle()
+        return read_device_message(self.said)[0]
+
+
+@pytest.fixture
+def set_up(tmp_path):
+    return SetUp(tmp_path / "signer")
+
+
+@pytest.mark.parametrize("approving", [0, 1, 2])
+def test_it_shows_its_code_with_the_plan_and_accepts_only_with_every_approval(set_up, approving):
+    assert not set_up.trips(1).opening
+    assert not set_up.trips(1).yes
+    assert set_up.events[-1] == EarlyCode(
+        set_up.home.words.common, dict(set_up.home.asked)["offline"], ("phone",)
+    )
+    for device in set_up.online[:approving]:
+        device.agree()
+    said = set_up.trips(1)
+    assert said.yes and said.kept == (approving == 2)
+
+
+def test_no_code_is_shown_for_a_wrong_opening_or_a_second_plan(set_up):
+    set_up.trips(1)
+    with raises_code(Misbehaviour, "opening-mismatch"):
+        set_up.reads(set_up.bundle(openings=(b"x" * 32, bytes(32), set_up.phone.opening)))
+    with raises_code(Misbehaviour, "plan-changed"):
+        set_up.reads(set_up.bundle(plan=encode(replace(decode(set_up.server.plan, Plan), set_up="couple"))))
+    with raises_code(UsageError, "other-pairing"):
+        set_up.reads(replace(set_up.bundle(), meeting=os.urandom(32)))
+    assert not any(isinstance(event, EarlyCode) for event in set_up.events)
+
+
+@pytest.mark.parametrize("trips", [1, 2, 3])
+def test_old_repeated_and_foreign_bundles_lose_nothing(set_up, tmp_path, trips):
+    first, foreign = set_up.bundle(), SetUp(tmp_path / "other")
+    set_up.trips(trips)
+    assert set_up.reads(first).message == set_up.said
+    set_up.reads(foreign.bundle())
+    assert trips == 1 or {AnsweredBefore(), AnotherPairing()} <= set(set_up.events)
+    set_up.reads(set_up.bundle(trouble="other-plan", plan=b""))
+    foreign.trips(1)
+    with raises_code(UsageError, "other-pairing"):
+        set_up.reads(foreign.bundle())
+    set_up.trips(3 - trips)
+    for device in set_up.online:
+        device.agree()
+    assert set_up.trips(1).kept
+
+
+def test_a_foreign_plan_creates_nothing(set_up, tmp_path):
+    foreign = SetUp(tmp_path / "other")
+    foreign.trips(1)
+    with raises_code(UsageError, "other-pairing"):
+        set_up.reads(foreign.bundle())
+    assert not set_up.root.exists()
+
+
+def test_a_new_set_up_gets_a_new_opening_and_no_earlier_approval(set_up):
+    earlier, again = set_up.trips(3), SetUp(set_up.root)
+    later = again.trips(2)
+    assert later.opening not in {b"", earlier.opening} and not later.yes
+    with raises_code(UsageError, "other-pairing"):
+        set_up.reads(set_up.bundle())
+    assert again.trips(1).yes
+
+
+def test_the_answer_of_another_attempt_does_not_reach_the_server(set_up, tmp_path, monkeypatch):
+    monkeypatch.setattr(relay, "_ask", lambda datadir, message: set_up.server.receive(message, 0))
+    monkeypatch.setattr(relay, "_pairing_id", lambda datadir: set_up.server.meeting)
+    monkeypatch.setattr(relay, "is_pairing", lambda datadir: True)
+    home = SimpleNamespace(path=tmp_path)
+    set_up.trips(2)
+    relay.deliver(home, set_up.said)
+    other = set_up.reads(set_up.bundle(trouble="other-plan", plan=b"")).message
+    with raises_code(UsageError, "other-pairing"):
+        relay.import_answer(home, other, set_up.events.append)
+    assert not set_up.server.trouble
+
+
+@pytest.mark.parametrize(("who", "name"), [("safe", "safe"), ("power-door", "offline"), ("home", "offline")])
+def test_it_takes_its_name_from_the_bundle_unless_that_is_taken_or_like_a_code(set_up, who, name):
+    assert set_up.reads(set_up.bundle(who=who)).name == name
+
+
+def test_the_online_devices_wait_for_hours(set_up):
+    set_up.trips(1)
+    for device in set_up.online:
+        keygen = Keygen(device.read)
+        for now_ms in (0, 100 * PATIENCE_MS):
+            assert isinstance(keygen.step(NodeView(frozenset(), {}), now_ms), Wait)
