@@ -12,11 +12,11 @@ from assent._device.joining.relay import air_gapped_names
 from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
 from assent._device.phone.access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.drive.folder_relay import out_option
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.through_folder import FolderOwner
-from assent.cli.offline.folder_relay import out_option
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER

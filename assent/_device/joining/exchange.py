@@ -1,4 +1,4 @@
-"""What a running `assent start` or `member add` exchanges with its air-gapped signers. No call waits for an owner."""
+"""What a running `assent start` exchanges with its air-gapped signers. No call waits for an owner."""
 
 from __future__ import annotations
 
@@ -10,21 +10,18 @@ from assent._client.airgap.bundles import ExportedBundle, export_bundle
 from assent._client.airgap.relay import Relay
 from assent._device.joining import relay as pairing
 from assent._device.joining.steps import is_last_answer
-from assent._device.members import carried
 from cluster.errors import UsageError, Waiting
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
     Content,
-    NewcomerEnvelope,
     ParticipantEnvelope,
-    wrap,
 )
 from cluster.features.airgap.protocol.bundles import read_answer
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.offline import BundleAsk
 
-__all__ = ["AdmissionExchange", "Exchange", "SetUpExchange", "after_online_nodes"]
+__all__ = ["Exchange", "SetUpExchange", "after_online_nodes", "foreign_answer"]
 
 _ONLINE_S = 5.0
 
@@ -87,7 +84,7 @@ class SetUpExchange:
                 if is_last_answer(answer.answer):
                     self._finished.add(name)
                 return name
-        raise _foreign()
+        raise foreign_answer()
 
     def deliver(self, answer: Content) -> None:
         """Pass an answer to the pairing server or the coordinator."""
@@ -105,34 +102,6 @@ class SetUpExchange:
         return export_bundle(Relay.through_node(self._datadir), [name], "", drill=False)
 
 
-class AdmissionExchange:
-    """The `Exchange` of newcomers to a running cluster."""
-
-    def __init__(self, datadir: DataDir, names: tuple[str, ...]) -> None:
-        self._datadir, self._names = datadir, names
-
-    def signers(self) -> tuple[str, ...]:
-        """Return the newcomers' names."""
-        return self._names
-
-    def bundle_for(self, name: str) -> bytes | None:
-        """Return the inviter's message that the newcomer has not answered yet, or None."""
-        invitation = carried.unanswered(self._datadir, name)
-        return None if invitation is None else wrap(invitation.envelope)
-
-    def sender_of(self, answer: Content) -> str:
-        """Return the name of the newcomer whose invitation this answers."""
-        if isinstance(answer, NewcomerEnvelope):
-            with suppress(UsageError):
-                return carried.answered(self._datadir, answer.said)[0].name
-        raise _foreign()
-
-    def deliver(self, answer: Content) -> None:
-        """Pass an answer to the inviter."""
-        assert isinstance(answer, NewcomerEnvelope)
-        carried.deliver(self._datadir, answer.said)
-
-
 def after_online_nodes(relay: Relay, bundle: ExportedBundle) -> ExportedBundle:
     """During a set-up, export again until the online nodes have done their step, for a few seconds at most."""
     names, deadline = pairing.air_gapped_names(relay.datadir), time.monotonic() + _ONLINE_S
@@ -146,5 +115,6 @@ def _awaited(bundle: ExportedBundle) -> set[str]:
     return set(filter(None, bundle.keygen_waits_for.split(", ")))
 
 
-def _foreign() -> UsageError:
+def foreign_answer() -> UsageError:
+    """Return the error for a file that belongs to something else."""
     return UsageError("it is not an answer in this set-up", code="other-pairing")

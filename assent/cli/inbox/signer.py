@@ -10,12 +10,12 @@ from assent._device.airgap.answering import BundleResult, answer_bundle
 from assent._device.airgap.signer import open_signer
 from assent._device.inbox.at_signer import SignerInbox
 from assent.cli.call import Call
+from assent.cli.drive.removable_media import check_folder
 from assent.cli.entry_rows import to_answer, to_stop
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.member.screens import change_text
 from assent.cli.offline.prompts import OwnerPrompts
-from assent.cli.offline.removable_media import check_folder
 from assent.cli.offline.signing import check_not_refused, give_answer
 from assent.cli.offline.transfer import Giving, Taking, take
 from assent.cli.output import Output

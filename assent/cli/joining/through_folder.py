@@ -10,8 +10,8 @@ from assent._device.joining.events import AwaitingApprovals, AwaitingStorage, De
 from assent._device.joining.exchange import SetUpExchange
 from assent._device.joining.owner import Invite
 from assent.cli.call import Call
+from assent.cli.drive.folder_relay import FolderRelay
 from assent.cli.joining.terminal_owner import TerminalOwner
-from assent.cli.offline.folder_relay import FolderRelay
 from assent.events import Event, Level
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir

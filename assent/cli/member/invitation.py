@@ -8,17 +8,17 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from assent._device.joining.exchange import AdmissionExchange
+from assent._device.members.carried_exchange import AdmissionExchange
 from assent._device.members.inviting import Inviting
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent.cli.call import Call
+from assent.cli.drive.folder_relay import FolderRelay
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.joining.phone_setup import gateway_for_newcomer
 from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
-from assent.cli.offline.folder_relay import FolderRelay
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown

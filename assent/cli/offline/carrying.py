@@ -18,11 +18,11 @@ from assent._client.payments.results import PaymentResult
 from assent._device.airgap.trip_checks import own_request
 from assent._device.inbox.request_prefix import request_prefix
 from assent.cli.call import Call
+from assent.cli.drive.removable_media import check_folder
 from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.cli.offline.broadcast import finish_payment
 from assent.cli.offline.one_passphrase import OnePassphrase
-from assent.cli.offline.removable_media import check_folder
 from assent.cli.offline.round_trip import RequestOver, RoundTrip
 from assent.node import Node
 from cluster.errors import ChainError, NoQuorum, Refused, UsageError, one_line

@@ -12,13 +12,13 @@ from assent._device.airgap.answering import answer_bundle
 from assent._device.joining.air_gapped import answer_pairing
 from assent._device.joining.steps import Step, step_of
 from assent.cli.call import Call
+from assent.cli.drive.folder import Folder
+from assent.cli.drive.step_lines import back_line
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.offline import camera
-from assent.cli.offline.folder import Folder
 from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.offline.participant import answer_inviter
 from assent.cli.offline.prompts import OwnerPrompts
-from assent.cli.offline.step_lines import back_line
 from assent.cli.offline.transfer import Giving, Taking
 from assent.events import Level
 from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError, one_line

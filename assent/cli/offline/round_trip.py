@@ -23,9 +23,9 @@ from assent._client.members.news import members_if_known
 from assent._device.airgap.trip_checks import export_request, obstacle, own_request
 from assent._device.approvals import approve_matter
 from assent._device.inbox.lock_times import with_lock_distance
+from assent.cli.drive.folder import POLL_S, Folder
 from assent.cli.inbox.rows import matter_rows
 from assent.cli.offline.exporting import describe_bundle
-from assent.cli.offline.folder import POLL_S, Folder
 from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import carry_rows, people_in

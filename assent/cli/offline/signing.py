@@ -13,12 +13,12 @@ from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.reviewing import read_payee_files
 from assent._device.setup_progress import Progress, load_progress
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.drive.removable_media import check_folder
+from assent.cli.drive.step_lines import back_line
 from assent.cli.offline.folder_joining import FolderJoining, folder_of
 from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
-from assent.cli.offline.removable_media import check_folder
-from assent.cli.offline.step_lines import back_line
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level

@@ -12,7 +12,8 @@ from pathlib import Path
 import click
 
 from assent.cli.call import Call
-from assent.cli.offline import camera, removable_media, screen
+from assent.cli.drive import removable_media
+from assent.cli.offline import camera, screen
 from cluster.errors import UsageError, one_line
 from cluster.features.airgap.encodings import armour
 from cluster.features.airgap.encodings.collector import Collector

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from assent.cli.offline.folder import Folder
+from assent.cli.drive.folder import Folder
 from cluster.errors import UsageError
 from cluster.features.airgap.device.envelope import ParticipantEnvelope, wrap
 

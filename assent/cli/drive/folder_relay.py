@@ -12,9 +12,9 @@ import click
 
 from assent._device.joining.exchange import Exchange
 from assent._device.joining.steps import step_of
-from assent.cli.offline import removable_media
-from assent.cli.offline.folder import Folder
-from assent.cli.offline.step_lines import there_line
+from assent.cli.drive import removable_media
+from assent.cli.drive.folder import Folder
+from assent.cli.drive.step_lines import there_line
 from assent.events import Level
 from cluster.errors import ClusterError, UsageError, Waiting, one_line
 from cluster.features.airgap.device.envelope import Content, unwrap

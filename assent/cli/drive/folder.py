@@ -12,7 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TypeVar
 
-from assent.cli.offline import removable_media
+from assent.cli.drive import removable_media
 from assent.events import Level
 from cluster.errors import StateError, UsageError, one_line
 from cluster.features.airgap.device.envelope import Content, unwrap

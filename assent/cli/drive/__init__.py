@@ -1,0 +1,1 @@
+"""Bundles on the drive that an owner carries across the air gap."""
