@@ -186,5 +186,47 @@ tiers:
 change: {people: {treasurer: 2}, cooldown: 48h}   # a looser policy needs two treasurers, and then waits for two days
 """
 
-PREVIOUS_POLICIES: Mapping[str, str] = {"solo": _SOLO, "couple": _COUPLE, "company": _COMPANY}
+_DRAWER = """\
+# The spare: a device that is air-gapped or usually switched off. It signs only what its owner approves on its screen.
+#
+# True threshold: in a 2-of-3, the spare and any one other device, or their seed phrases, can spend everything. Keep
+# it in another place than the everyday devices.
+
+schema: 1
+name: drawer
+network: regtest
+
+limits:
+  amount: {sent: unlimited}
+  # These leave enough for a fee spike. A higher fee is taken for a mistake and refused, whoever approves.
+  fee: {max: 1_000_000sat, min_rate: 0.1sat/vB, max_rate: 2_000sat/vB, max_share: unlimited}
+  swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}   # Lightning invoices are paid like addresses
+  velocity: unlimited            # no budget is needed, because every payment asks
+
+tiers:
+  - name: seen
+    when: {pays_only: anyone, sent_up_to: 1btc}
+    then: ask
+  - name: everything   # the owner also types the number that the requesting device shows
+    when: {pays_only: anyone}
+    then: {ask: {match: true}}
+    notify: true
+
+# `assent rescue` sweeps all coins to an address of another wallet, even while this wallet is frozen.
+# The owner approves it on each signing device.
+# The fee limit is enough for 250 coins at 300 sat/vB.
+# rescue:
+#   to: ADDRESS
+#   fee: 5_000_000sat
+#   then: {ask: {match: true}}
+
+change: {cooldown: 48h}          # a looser policy waits for two days, in which it can be cancelled
+"""
+
+PREVIOUS_POLICIES: Mapping[str, str] = {
+    "solo": _SOLO,
+    "couple": _COUPLE,
+    "company": _COMPANY,
+    "drawer": _DRAWER,
+}
 """The text of each policy, by name."""
