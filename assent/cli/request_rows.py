@@ -7,19 +7,21 @@ from collections.abc import Collection, Iterator, Sequence
 
 from assent._client.signing.events import awaited_line, carry_advice, lacking_view, still_text
 from assent.cli.output import foreign
+from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from policy.judging.tags import HOURS, awaits_chain
-from policy.profile.wording import remaining
+from policy.profile.wording import remaining, sats, share
 
 __all__ = [
     "after_rejection",
     "approval_rows",
     "carry_rows",
     "people_in",
+    "request_rows",
     "spend_rows",
     "spend_rows_of",
     "status_rows",
@@ -41,6 +43,31 @@ _OPEN = {
     "wait": "waiting for the policy's delay",
     "refuse": "refused by this node",
 }
+
+
+def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
+    """Return the lines that describe a request at a node, each with its colour level."""
+    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
+    rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
+    rows += [*spend_rows_of(request), *_balance_rows(request)]
+    rows += [f"  match words: {request.match_words}"] if request.match_words else []
+    rows += status_rows(request, people)
+    level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
+    reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
+    return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
+
+
+def _balance_rows(request: RequestShown) -> list[str]:
+    """Show the balance that the policy used, and the share of it that leaves, rounded up as the policy does."""
+    if (balance := request.balance) is None:
+        return []
+    least, most = ("at least ", "at most ") if balance.is_lower_bound else ("", "")
+    source = "the oracles" if balance.from_oracles else "the backend"
+    row = f"  balance: {least}{sats(balance.sats)} according to {source}"
+    if balance.sats > 0:
+        leaving_sats = (request.sent_sats or 0) + (request.fee_sats or 0)
+        row += f"; with its fee this takes {most}{share(-(-leaving_sats * 10_000 // balance.sats))}"
+    return [row]
 
 
 def spend_rows(lines: Sequence[str], payments: Sequence[Payment], says: RequesterSays) -> list[str]:

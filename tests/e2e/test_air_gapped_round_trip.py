@@ -213,7 +213,8 @@ def test_a_plain_payment_its_bump_and_its_cancellation_can_be_carried(owner):
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at, mines=False)
-    at_home(owner.safe, "cancel", "--fee", "9sat/vB", "--wait", "0s", exit_code=5)
+    # At a usual fee, a cancellation is a small payment.
+    at_home(owner.safe, "cancel", "--fee", "250sat/vB", "--wait", "0s", exit_code=5)
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at)
@@ -233,14 +234,18 @@ def test_a_part_of_a_move_can_be_carried(owner):
     proposal = move.see(r"assent approve (\w{8,})")[1]
     for name in ("home", "phone"):
         typed(devices, name, "approve", proposal, "--yes")
-    for answers in (("yes",), (), ()):
+    for trip in range(3):
         safe.export()
-        typed(devices, "offline", "offline", "sign", safe.there, "--out", safe.back, answers=answers)
+        at = safe.reads("sign")
+        if trip == 0:
+            at.answer("Type yes: ", "yes")
+        assert at.end() == 0, at.screen
         devices.run("home", "offline", "import", safe.back, "--out", safe.there)
     for name in ("home", "phone"):
         copy = str(devices.root / f"{name}.json")
-        typed(devices, name, "backup", "export", copy, "--wallet", "savings-2")
-        typed(devices, name, "backup", "check", copy)
+        for words in (("show", "--wallet", "savings-2", "--out"), ("check",)):
+            done = devices.run(name, "backup", *words, copy)
+            assert done.returncode == 0, done.stderr
     assert move.end() == 5 and "assent offline carry" in move.screen, move.screen
     at = owner.carries(owner.payment())
     owner.signs(re.search(r" to (bcrt1p\w+)", at.screen)[1])

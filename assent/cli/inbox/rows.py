@@ -10,13 +10,13 @@ from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
-from assent.cli.request_rows import people_in, spend_rows_of, status_rows
+from assent.cli.request_rows import people_in, request_rows
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown, WalletProposed
 from cluster.errors import one_line
-from policy.profile.wording import sats, share
+from policy.profile.wording import sats
 
 __all__ = [
     "NOTHING_WAITS",
@@ -93,28 +93,3 @@ def matter_rows(matter: Matter, people: Collection[str]) -> list[tuple[str, Leve
     if isinstance(matter, WalletProposed) and matter.words:
         rows.append((words_table(matter.words), Level.INFO))
     return rows
-
-
-def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
-    """Return the lines that describe a request at a node, each with its colour level."""
-    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
-    rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
-    rows += [*spend_rows_of(request), *_balance_rows(request)]
-    rows += [f"  match words: {request.match_words}"] if request.match_words else []
-    rows += status_rows(request, people)
-    level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
-    reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
-    return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
-
-
-def _balance_rows(request: RequestShown) -> list[str]:
-    """Show the balance that the policy used, and the share of it that leaves, rounded up as the policy does."""
-    if (balance := request.balance) is None:
-        return []
-    least, most = ("at least ", "at most ") if balance.is_lower_bound else ("", "")
-    source = "the oracles" if balance.from_oracles else "the backend"
-    row = f"  balance: {least}{sats(balance.sats)} according to {source}"
-    if balance.sats > 0:
-        leaving_sats = (request.sent_sats or 0) + (request.fee_sats or 0)
-        row += f"; with its fee this takes {most}{share(-(-leaving_sats * 10_000 // balance.sats))}"
-    return [row]

@@ -24,11 +24,10 @@ from assent._device.airgap.trip_checks import export_request, obstacle, own_requ
 from assent._device.approvals import approve_matter
 from assent._device.inbox.lock_times import with_lock_distance
 from assent.cli.drive.folder import POLL_S, Folder
-from assent.cli.inbox.rows import matter_rows
 from assent.cli.offline.exporting import describe_bundle
 from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
-from assent.cli.request_rows import carry_rows, people_in
+from assent.cli.request_rows import carry_rows, people_in, request_rows
 from assent.events import Level
 from assent.node import Node, Signer
 from cluster.admin.pending import RequestShown
@@ -175,7 +174,9 @@ class RoundTrip:
     def _ask_owner(self, node: Node, request: RequestShown) -> None:
         advice = carry_rows(request, request.approvals)[:1]
         shown = with_lock_distance(node.datadir, request)
-        for text, level in matter_rows(shown, people_in(members_if_known(node.datadir))):
+        assert isinstance(shown, RequestShown)
+        self.call.output.talk(f"request {request.id}")
+        for text, level in request_rows(shown, people_in(members_if_known(node.datadir))):
             if text not in advice and not (self.is_requester and text.startswith("  number: ")):
                 self.call.output.talk(text, level)
         if not confirmed_by_user("Approve? Type yes"):

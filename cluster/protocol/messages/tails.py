@@ -95,8 +95,8 @@ ATTEMPT_LIFE = Field(45, "AttemptRecord", "life_ms", int)
 
 AirGap = tuple[tuple[int, ...], bool]
 """The participant indexes of a request's air-gapped signers, and whether the request was made for them. For display."""
-STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", AirGap)
-VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", AirGap)
+STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", tuple[tuple[int, ...], bool])
+VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", STATUS_AIR_GAP.type)
 
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,

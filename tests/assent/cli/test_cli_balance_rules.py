@@ -5,7 +5,7 @@ from worlds.oracles import TENTH, OracleWorld, chain_section
 
 from assent._device.policies.policies import warn_of_pitfalls
 from assent.cli.commands import run
-from assent.cli.inbox.rows import request_rows
+from assent.cli.request_rows import request_rows
 from cluster.admin.node_handler import NodeHandler
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
