@@ -110,7 +110,7 @@ export class App {
     this.phone.addEventListener("line", ({ detail }) => {
       const was = this.connection;
       this.setConnection(detail.up ? "up" : "down");
-      if (detail.up) this.chores.reset();
+      if (detail.up) this.chores.reconnected();
       if (was !== this.connection) this.refresh();
     });
     this.phone.addEventListener("step", () => this.refresh());

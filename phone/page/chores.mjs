@@ -21,6 +21,12 @@ export class Chores {
     return known.fault;
   }
 
+  // Errors from the time without a connection no longer hold.
+  reconnected() {
+    for (const known of this.#known.values()) known.fault = "";
+    this.reset();
+  }
+
   // Make every task due. One that is running may bring an old answer, so it runs once more.
   reset() {
     for (const known of this.#known.values()) Object.assign(known, known.at === Infinity ? { isOutdated: true } : { at: -Infinity });

@@ -1,7 +1,8 @@
 // The connection to the gateway. Phones disconnect often, so it reconnects and keeps unsent messages.
-const REPLACED = 4001;
+const REPLACED = 4001, FLOODED = 4008;
 const HELD_LETTERS = 64, HELD_MS = 20_000;
 const FIRST_MS = 500, LONGEST_MS = 15_000, ANSWER_MS = 5_000, CALL_MS = 60_000;
+const BUSY_MS = 150, BUSY_LONGEST_MS = 1_000;
 
 const isLoopback = (where) => /^(localhost|127\.[0-9.]+|\[::1\]):/.test(where);
 const url = (where, path) => `${isLoopback(where) ? "ws" : "wss"}://${where}${path}`;
@@ -68,8 +69,22 @@ export class Line {
   }
 }
 
+// Send a request, and return its reply. The gateway takes three at once, and closes with FLOODED before it handles another.
+// Only then is the request sent again: after any other failure it may have been carried out.
+export async function call(where, path, message, greet) {
+  const end = performance.now() + CALL_MS;
+  for (let pause = BUSY_MS; ; pause = Math.min(BUSY_LONGEST_MS, 2 * pause)) {
+    try {
+      return await callOnce(where, path, message, greet);
+    } catch (error) {
+      if (error.cause !== FLOODED || performance.now() > end) throw error;
+    }
+    await new Promise((later) => setTimeout(later, pause));
+  }
+}
+
 // Send one request on its own connection. A member first answers the gateway's challenge with `greet`.
-export function call(where, path, message, greet) {
+function callOnce(where, path, message, greet) {
   const socket = socketAt(where, path);
   const late = setTimeout(() => socket.close(), CALL_MS);
   return new Promise((resolve, reject) => {
@@ -77,7 +92,7 @@ export function call(where, path, message, greet) {
       socket.onmessage = ({ data }) => resolve(new Uint8Array(data));
       socket.send(message);
     };
-    socket.onclose = () => reject(new Error("nobody answers"));
+    socket.onclose = ({ code }) => reject(new Error("nobody answers", { cause: code }));
     if (greet) socket.onmessage = ({ data }) => { socket.send(greet(new Uint8Array(data))); ask(); };
     else socket.onopen = ask;
   }).finally(() => { clearTimeout(late); socket.close(); });
