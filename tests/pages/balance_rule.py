@@ -7,24 +7,32 @@ ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "howto" / "a-rule-on-the-balance.md").read_text()
 
 
-def _profiles(home, office):
+def _blocks(home, office):
+    """Return the page's `chain:` section, tier and signer's policy, for one oracle or, with `office`, for two."""
     text = re.sub(r"(?<=home: )\w{64}", home.hex(), re.sub(r"(?<=office: )\w{64}", office.hex(), PAGE))
-    return re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+    alone, tier, both, signer = re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+    section = both if office else alone
+    return section, tier, signer.replace(alone, section)
+
+
+def with_rule(text, home, office=b""):
+    """Return the text that a phone shows, edited as the page says."""
+    section, tier, _ = _blocks(home, office)
+    unless = re.search(r" +unless: .*\n", tier)[0]
+    last = text.rindex("\n    then:")
+    edited = re.sub(r"^(?=    then:(?!.*match: true))", unless, text[:last], flags=re.MULTILINE)
+    return edited + text[last:] + section
 
 
 def phone_policy(home, office, name="solo"):
-    """Return a ready policy, edited as the page says."""
-    section, tier, _ = _profiles(home, office)
-    unless = re.search(r" +unless: .*\n", tier)[0]
+    """Return a file of `configs/` with its tests, edited as the page says."""
     balance = "  " + re.search(r"add the line `(chain: .*?)`", PAGE)[1] + "\n"
     text = (ROOT / "configs" / f"{name}.yaml").read_text()
-    last = text.rindex("\n    then:")
-    edited = re.sub(r"^(?=    then:(?!.*match: true))", unless, text[:last], flags=re.MULTILINE)
-    return (edited + text[last:]).replace("\ntests:\n", "\ntests:\n" + balance) + section
+    return with_rule(text, home, office).replace("\ntests:\n", "\ntests:\n" + balance)
 
 
-def signer_policy(home, office):
-    return _profiles(home, office)[2]
+def signer_policy(home, office=b""):
+    return _blocks(home, office)[2]
 
 
 def oracle_config(backend):

@@ -4,10 +4,11 @@ from dataclasses import replace
 from itertools import product
 
 import pytest
-from pages.balance_rule import ROOT, phone_policy, signer_policy
+from handset.standin import Home
+from pages.balance_rule import PAGE, ROOT, phone_policy, signer_policy, with_rule
 from profiles.oracles import HOME, OFFICE
 
-from cluster.features.pairing.protocol.set_ups import SET_UPS
+from cluster.features.pairing.protocol.set_ups import SET_UPS, ready_policy
 from cluster.io.settings.files import profile_of_text
 from policy.comparing.demands import at_least_the_quorum
 from policy.explaining.asking import asked_because
@@ -92,8 +93,24 @@ def test_the_balance_is_why_a_small_payment_needs_the_number(name):
     assert asked_because(new, large.facts) == [{"why": "balance"}]
 
 
-def test_the_signers_policy_passes_its_cases():
-    profile = profile_of_text(signer_policy(*KEYS))
+@pytest.mark.parametrize(("name", "signers"), [("solo", set()), ("tiers", {"offline"})])
+def test_the_steps_for_one_oracle_fit_the_text_that_the_phone_shows(name, signers):
+    shown = ready_policy(shipped(name), "phone", Home(shipped("solo")).roster)
+    old, new = profile_of_text(shipped(name)), profile_of_text(with_rule(shown, KEYS[0]))
+    steps = PAGE[PAGE.index("## 1.") : PAGE.index("## With a second")]
+    assert "office" not in steps and "tests:" not in steps
+    assert all(f"`{tier.name}`" in steps for tier in new.tiers if tier.unless)
+    assert not pitfalls(new, has_backend=False)
+    for view in (CaseChain(50_000), CaseChain(fault=CHAIN_QUORUM)):
+        large = run_case(new, replace(old.tests[0], chain=view, quorum=None)).judgement
+        assert large.number and set(large.conditions.roles) == signers
+    for case in old.tests:  # an oracle that overstates the balance gets the old limits, and no more
+        assert run_case(new, replace(case, chain=CaseChain(10**15))).passes, case.name
+
+
+@pytest.mark.parametrize("oracles", [1, 2])
+def test_the_signers_policy_passes_its_cases(oracles):
+    profile = profile_of_text(signer_policy(*KEYS[:oracles]))
     assert all(result.passes for result in run_cases(profile))
     assert not pitfalls(profile, has_backend=False)
 

@@ -1,4 +1,4 @@
-"""The page on a rule on the balance, followed in the built app in Chromium, with two real oracle nodes."""
+"""The page on a rule on the balance, followed in the built app in Chromium, with real oracle nodes."""
 
 from contextlib import closing
 
@@ -8,7 +8,7 @@ from e2e.terminals import Person
 from e2e.test_air_gapped_oracles import becomes_oracle, is_stating
 from e2e.tour import free_port
 from handset.holding import STARTS_S, Held
-from pages.balance_rule import phone_policy
+from pages.balance_rule import with_rule
 from worlds.phones import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
@@ -46,24 +46,28 @@ def join(held):
     held.phone.at("home")
 
 
-def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tmp_path, looked):
+@pytest.mark.parametrize("oracles", [("home",), ("home", "offline")], ids=["one", "two"])
+def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tmp_path, looked, oracles):
     with closing(Held(tmp_path, browser, host.url)) as held:
         join(held)
         phone, devices, port = held.phone, held.devices, free_port()
         chain = held.gives("regtest", "--port", str(port))
         chain.see("In another terminal")
         backend = f"{{kind: electrum, url: 'tcp://127.0.0.1:{port}'}}"
-        keys = [becomes_oracle(devices, name, backend) for name in ("home", "offline")]
-        until(lambda: is_stating(devices, "home") and is_stating(devices, "offline"))
+        keys = [becomes_oracle(devices, name, backend) for name in oracles]
+        until(lambda: all(is_stating(devices, name) for name in oracles))
+        if "offline" not in oracles:
+            assert devices.run("offline", "stop").returncode == 0
         phone.reads("Connected")
         phone.faults()  # the gateway was away during the restart
 
-        policy = phone_policy(*keys).replace("cooldown: 48h", "cooldown: 1s")
-        # A tenth of this wallet is above 1 BTC, where the amount alone would call for the number.
-        policy = policy.replace("sent_up_to: 1btc", "sent_up_to: 10btc")
         for step in ("Settings", "Limits", "Advanced", "Edit the rules as text"):
             phone.press(step)
-        phone.type("The rules", policy.replace("  need: 2", "  use: filters\n  need: 2"))
+        phone.at("change")
+        policy = with_rule(phone.run("document.getElementById('text').value"), *keys)
+        # A tenth of this wallet is above 1 BTC, where the amount alone would call for the number.
+        policy = policy.replace("sent_up_to: 1btc", "sent_up_to: 10btc")
+        phone.type("The rules", policy.replace("  need: ", "  use: filters\n  need: "))
         phone.press("Review the change")
         phone.reads("use: statements")
         looked(phone, "balance-filters")
@@ -98,6 +102,8 @@ def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tm
         phone.press("Done")
 
         at = asks("6btc", 600, "it is a large part of the balance")
+        if "offline" not in oracles:
+            return
         phone.press("Refuse")
         phone.press("Done")
         at.kill()
