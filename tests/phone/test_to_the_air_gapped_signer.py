@@ -120,6 +120,16 @@ def test_it_carries_the_statements_that_the_signers_policy_needs():
     assert pocket.hand_in() == "final"
 
 
+@pytest.mark.parametrize("is_home_on", [True, False])
+def test_it_warns_only_if_the_bundle_depends_on_its_own_approval(is_home_on):
+    world = Three(policy=needing("role2")).with_wallet()
+    if not is_home_on:
+        world.stop("home")
+    pocket = Pocket(world)
+    pocket.act("export", to="offline")
+    assert pocket.act("trip")["needs_own"] != is_home_on
+
+
 def test_an_answer_that_comes_too_late_has_ended(pocket):
     pocket.take(pocket.world.visit(pocket.export()))
     pocket.world.later(8 * DAY_MS)
@@ -152,7 +162,8 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         phone.at("payment")
         phone.run("document.querySelectorAll('details').forEach((one) => { one.open = true; })")
         phone.press("Carry to the air-gapped signer")
-        phone.reads("only for five minutes after your approval")
+        phone.reads("Approved by")
+        assert "another device too" not in phone.text
         looked(phone, "carry-codes")
         _line(worker, phone, up=False)
         collector = Collector()

@@ -57,18 +57,16 @@ export async function codes(app, { request }, isOld) {
     stage.replaceChildren(count ? qr(rows, t("carry.codes")) : t("carry.too-many"));
     place.textContent = count ? t("carry.frame", { frame: (step % count) + 1, count, bytes: grouped(file.length) }) : "";
   }, isOld);
-  const isAlone = one.approved.every((name) => name === app.state.name);
   return {
     title: t("carry.show", { name: one.to }),
     lead: t("carry.show.lead", { name: one.to }),
     back: app.home,
     body: [
       one.good_until_ms < Date.now() && notice("bad", t("carry.expired")),
-      isAlone && notice("bad", t("carry.alone")),
+      one.needs_own && notice("wait", t("carry.locks")),
       stage,
       place,
       command("assent offline sign --camera --qr", t("carry.show.command", { name: one.to })),
-      notice("wait", t("carry.locks")),
       card(facts([
         [t("carry.words"), el("b", {}, one.match_words)],
         [t("carry.until"), moment(one.good_until_ms)],

@@ -95,6 +95,7 @@ class Carrying:
             "approved": sorted(
                 name_of(node) for node, reservation in brought.reserved.items() if reservation.entry
             ),
+            "needs_own": self._needs_own(brought),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",
             "who": names(reply, self._roster) if reply else "",
         }
@@ -138,6 +139,12 @@ class Carrying:
         """Delete the files stored for an exchange with an air-gapped signer, without cancelling the signing request."""
         await self._store(request, None)
         return {}
+
+    def _needs_own(self, brought: VerifiedBundle) -> bool:
+        """Return True if every quorum in a bundle has this phone, whose nonces last only while it is unlocked."""
+        wallet = self._node.node.keygen.wallets.get(brought.header.wallet_id)
+        me = None if wallet is None else wallet.charter.participant(self._node.identity.public)
+        return all(me in quorum.online for quorum in brought.bundle.quorums)
 
     def _answer(self, request: str, data: bytes) -> SignedMessage:
         content = unwrap(data)
