@@ -8,6 +8,7 @@ from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentOutput
+from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
@@ -88,10 +89,11 @@ class SpendPrepared(Event, frozen=True):
 
     spend: Spend
     replaces: tuple[Earlier, ...] = ()
+    present: Present = UNKNOWN
 
     def describe(self) -> str:
         """Return the outputs, the fee and anything unusual, one on each line."""
-        return "\n".join(f"  {line}" for line in describe(self.spend, self.replaces))
+        return "\n".join(f"  {line}" for line in describe(self.spend, self.replaces, self.present))
 
 
 class Named(Protocol):
@@ -167,11 +169,13 @@ class PaymentUnusual(Event, frozen=True):
         return "\n".join(self.unusual.lines())
 
 
-def report_payment(progress: Progress, spend: Spend, payment: Named | None = None) -> None:
+def report_payment(
+    progress: Progress, spend: Spend, payment: Named | None = None, present: Present = UNKNOWN
+) -> None:
     """Report a payment's payees and fee, its totals as a detail, and anything unusual as a warning."""
     progress(PaymentPrepared(spend, payment))
     progress(PaymentTotals(spend.change_sats, spend.sent_sats + spend.fee_sats, spend.network.value))
-    if (unusual := Unusual.of(spend)).lines():
+    if (unusual := Unusual.of(spend, present=present)).lines():
         progress(PaymentUnusual(unusual))
 
 

@@ -21,10 +21,11 @@ from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.devices.person_requests import RequestView
-from cluster.process.device_connection import PersonConnection
+from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.roster.roster import Roster
+from policy.profile.lock_words import Present
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["answer_request", "as_person", "report_to_approver", "request_facts", "request_text", "requests"]
@@ -133,6 +134,7 @@ def _print_reply(
 def request_text(request: OpenRequest, roster: Roster) -> str:
     """Return a request as an approver reads it."""
     view, subject = request.view, request.view.subject
+    present = Present(wall_ms=now().wall_ms)
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
     until = time.strftime("%Y-%m-%d %H:%M", time.localtime(view.expires_at_ms / 1000))
@@ -142,7 +144,7 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
     rows += spend_rows(
-        [*describe(subject.spend, request.replaces), *request.precedents],
+        [*describe(subject.spend, request.replaces, present), *request.precedents],
         named_payments(subject),
         requester_says(subject),
     )
@@ -157,6 +159,7 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
 def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
     """Return the JSON fields of a request on an approver's device."""
     view, subject = request.view, request.view.subject
+    present = Present(wall_ms=now().wall_ms)
     person = roster.person_of(subject.client)
     return {
         "id": subject.request_id.hex(),
@@ -168,12 +171,12 @@ def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
         "expires_at_ms": view.expires_at_ms,
         "sent_sats": subject.spend.sent_sats,
         "fee_sats": subject.spend.fee_sats,
-        "lines": [*describe(subject.spend, request.replaces), *request.precedents],
+        "lines": [*describe(subject.spend, request.replaces, present), *request.precedents],
         "note": subject.note,
         "payments": named_payments(subject),
         "requester_says": requester_says(subject),
         "approvals": request.approvals,
         "match_words": request_words(subject.request_id),
         **({"channel_payment": channel_payment_of(subject.spend)} if subject.is_channel_payment else {}),
-        **Unusual.of(subject.spend, request.replaces).facts(),
+        **Unusual.of(subject.spend, request.replaces, present).facts(),
     }

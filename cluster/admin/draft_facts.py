@@ -8,6 +8,7 @@ from heapq import nsmallest
 from msgspec.structs import asdict, replace
 
 from cluster.admin.app_views import invoices_of
+from cluster.admin.once_dated import dated
 from cluster.protocol.machine.step import Now
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import PaymentShown
@@ -66,7 +67,9 @@ def spend_facts(
     }
 
 
-def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now) -> Facts:
+def needs_of(
+    judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now, *, confirms_date: bool = False
+) -> Facts:
     """Return who must approve a draft, and what the policy of the node `me` says once its owner has approved."""
     from policy.explaining.asking import asks_of  # imported late: only a draft needs it
 
@@ -77,12 +80,16 @@ def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now
     if profile is None:
         return {**needs, "required": [], **_people((), roster), "own": "refuse", "own_codes": ["policy-none"]}
     facts = facts_once_approved(judge, subject, now)
+    facts = dated(facts, now) if confirms_date else facts
     result = judge_by(profile, facts)
-    own = _own_word(result)
+    own, wait = _own_word(result), result.role_wait
     return {
         **needs,
         "nodes": max(subject.route.approvals, result.conditions.need_nodes),
         "required": [node.name for node in others if node.role in result.conditions.roles],
+        **(
+            {"or_after_ms": wait.delay_ms} if wait and set(result.conditions.roles) <= set(wait.roles) else {}
+        ),
         **_people(asks_of(profile, facts), roster),
         "own": own,
         "own_codes": [] if own == "approve" else list(result.codes),

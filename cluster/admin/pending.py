@@ -126,6 +126,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     payments: list[Payment] | None = None
     invoices: list[InvoicePaid] | None = None
     locked: dict[str, int | None] | UnsetType | None = UNSET
+    lock_blocks_ahead: int | UnsetType | None = UNSET  # None if this node cannot tell
     unusual_fee: str | UnsetType | None = UNSET
     replaces: list[dict[str, str | int | None]] | None = None
     requester_says: RequesterSays | None = None
@@ -134,6 +135,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     asked_because: list[dict[str, str | int]] | None = None
     wait_ms: int | None = None  # what is left of the policy's delay
     awaited_roles: list[str] | None = None  # they must sign for another `awaited_ms`
+    awaited_nodes: list[str] | None = None  # the names of the nodes with those roles
     awaited_ms: int | None = None
     balance: BalanceUsed | None = None
     channel_payment: InvoiceOrdered | None = None

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
+from cluster.admin.once_dated import demands_once_dated
 from cluster.admin.pending import RequestShown
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import (
@@ -18,9 +19,10 @@ from cluster.admin.request_details import (
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.match_words import request_words
-from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.judgement import NO_REPLIES, Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import Ticket, TicketTrace
+from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["ended_request", "request_shown"]
@@ -31,7 +33,7 @@ def request_shown(
 ) -> RequestShown:
     """Describe a signing request. With `now`, also say who has answered it and why this node asks."""
     subject = ticket.subject
-    unusual = Unusual.of(subject.spend, replaced_here(judge, subject))
+    unusual = Unusual.of(subject.spend, replaced_here(judge, subject), _present(node, judge, ticket, now))
     gate = judge.channel_gates.get(ticket.wallet_id)
     funding = "" if gate is None else gate.check(subject).funding
     earlier = precedents_at_node(node, ticket, ticket.made_at_ms if now is None else now.wall_ms)
@@ -40,7 +42,11 @@ def request_shown(
         wallet=subject.wallet.charter.name,
         state=ticket.state,
         expires_at_ms=ticket.expires_at_ms,
-        lines=[*([funding] if funding else []), *describe(subject.spend, unusual.replaces), *earlier],
+        lines=[
+            *([funding] if funding else []),
+            *describe(subject.spend, unusual.replaces, unusual.present),
+            *earlier,
+        ],
         warnings=[*unusual.lines(), *earlier],
         why=list(lines),
         reasons=list(ticket.judgement.reasons),
@@ -63,7 +69,20 @@ def request_shown(
         payment_progress=payment_progress([ticket.closed]),
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)
-    return replace(shown, **unusual.facts(), **grounds)
+    if now is not None and node.policies.own.is_phone and node.clocks.lacks_one_voucher(now):
+        grounds |= demands_once_dated(judge, ticket, now)
+    shown = replace(shown, **unusual.facts(), **grounds)
+    awaited = [entry.name for entry in node.roster.nodes if entry.role in (shown.awaited_roles or ())]
+    return replace(shown, awaited_nodes=awaited or None)
+
+
+def _present(node: Node, judge: Judge, ticket: Ticket, now: Now | None) -> Present:
+    """Return the node's height and time. An air-gapped signer has only the word of whoever made its bundle."""
+    if now is None or node.members.is_offline or not ticket.subject.spend.locktime:
+        return UNKNOWN
+    has_policy = judge.profiles.profile_for(ticket.wallet_id) is not None
+    chain = judge.facts(ticket.subject, NO_REPLIES, now).chain if has_policy else None
+    return Present(None if chain is None else chain.tip_height, now.wall_ms)
 
 
 def ended_request(node: Node, trace: TicketTrace) -> RequestShown:

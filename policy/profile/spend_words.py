@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from policy.profile.lock_words import UNKNOWN, Present, blocks_ahead, height_line
 from policy.profile.wording import fee_words, msats, place, remaining, sats, shown
 from taproot import Locks, Network, Spend
 from taproot.spend import Swap, Unproven
@@ -15,9 +16,6 @@ HIGH_RATE, LOW_RATE = 500_000, 100
 
 HIGH_SHARE, HIGH_FEE_SATS = 10, 10_000
 """A fee is unusually high if it exceeds both this percentage of the amount sent and this many sats."""
-
-_HALVING = 840_000, 1_713_571_767
-"""The height and Unix time of a mainnet block, used to estimate dates at ten minutes per block."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +39,7 @@ class Earlier:
         )
 
 
-def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
+def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = UNKNOWN) -> tuple[str, ...]:
     """Return lines that describe a spend: payments, change, fee, total, and any warnings."""
     if (payment := spend.channel_payment) is not None:
         invoice = payment.invoice
@@ -70,7 +68,8 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
             f"{spend.leaf.needed} of its {spend.leaf.keys} keys" if spend.leaf.keys > 1 else "its one key"
         )
         lines.append(f"by the recovery leaf {spend.leaf.name} (signed by {signers}), not the ordinary way")
-    return (*lines, *Unusual.of(spend, earlier).lines())
+    unusual = Unusual.of(spend, earlier, present)
+    return (*lines, *unusual.notes(), *unusual.lines())
 
 
 def total_lines(spend: Spend) -> list[str]:
@@ -113,13 +112,23 @@ class Unusual:
     locks: Locks
     fee: str = ""
     replaces: Sequence[Earlier] = ()
+    present: Present = UNKNOWN
 
     @classmethod
-    def of(cls, spend: Spend, replaces: Sequence[Earlier] = ()) -> Unusual:
+    def of(cls, spend: Spend, replaces: Sequence[Earlier] = (), present: Present = UNKNOWN) -> Unusual:
         """Collect the unusual properties of `spend`, which replaces the spends in `replaces`."""
         fee = odd_fee(spend.fee_sats, spend.sent_sats, spend.signed_vsize)
         locks = Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs])
-        return cls(spend.network, locks, fee, replaces)
+        return cls(spend.network, locks, fee, replaces, present)
+
+    @property
+    def _blocks_ahead(self) -> int | None:
+        return blocks_ahead(self.locks.height, self.network, self.present) if self.locks.height else 0
+
+    def notes(self) -> tuple[str, ...]:
+        """Return a line for a lock until a block that has been reached, which needs no warning."""
+        is_reached = self.locks.height and self._blocks_ahead == 0
+        return (height_line(self.locks.height, self.network, 0),) if is_reached else ()
 
     def lines(self) -> tuple[str, ...]:
         """Return one warning per line, or nothing for an ordinary spend."""
@@ -128,16 +137,15 @@ class Unusual:
             "low": "the fee is BELOW what the network passes on: it may never be mined",
         }
         until = [f"locked until {lock}: it cannot be mined before" for lock in self._until()]
+        if self._blocks_ahead != 0:
+            until.insert(0, height_line(self.locks.height, self.network, self._blocks_ahead))
         return (*([fee[self.fee]] if self.fee else ()), *until, *map(str, self.replaces))
 
     def _until(self) -> Iterator[str]:
-        locks, (block, block_s) = self.locks, _HALVING
-        if locks.height:
-            about = datetime.fromtimestamp(block_s + 600 * (locks.height - block), UTC)
-            when = f" (about {about:%B %Y})" if self.network is Network.MAINNET else ""
-            yield f"block {locks.height:_}{when}"
-        if locks.time_s:
-            yield f"{datetime.fromtimestamp(locks.time_s, UTC):%Y-%m-%d %H:%M} UTC"
+        locks, now_ms = self.locks, self.present.wall_ms
+        if (left_ms := 1_000 * locks.time_s - (now_ms or 0)) > 0:
+            distance = f", {remaining(left_ms)} from now" if now_ms else ""
+            yield f"{datetime.fromtimestamp(locks.time_s, UTC):%Y-%m-%d %H:%M} UTC{distance}"
         if locks.coin_blocks:
             yield f"each of its coins is {locks.coin_blocks:_} blocks old ({remaining(600_000 * locks.coin_blocks)})"
         if locks.coin_s:
@@ -153,6 +161,7 @@ class Unusual:
         }
         return {
             "locked": locked if any(locked.values()) else None,
+            **({"lock_blocks_ahead": self._blocks_ahead} if self.locks.height else {}),
             "unusual_fee": self.fee or None,
             "replaces": [
                 {

@@ -1,10 +1,9 @@
 """The page on the phone's real Python, the real wallet service and the solo policy, with the chain in memory."""
 
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
-from queue import SimpleQueue
 
 import pytest
+from handset.real_worker import CLOCK, RealWorker
 from handset.standin import Server
 from handset.viewer import MAKE_PASSKEY, SOLO
 from worlds.btcd import MINER
@@ -12,49 +11,8 @@ from worlds.phone_app import PhoneApp
 
 from cluster.protocol.requests.subject import request_number
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
-from cluster.signer.node.owner_commands import Answer
 
 pytestmark = pytest.mark.slow
-
-CLOCK = "((now, shift) => { Date.now = () => now() + shift; })(Date.now, %d - Date.now())"
-
-
-class RealWorker:
-    """Passes the page's acts to a `PhoneApp`. One thread does all its work, since it holds databases."""
-
-    def __init__(self, stack, make):
-        self.events, self.passkey = SimpleQueue(), []
-        self._thread = stack.enter_context(ThreadPoolExecutor(1))
-        self.app, inside = self.does(make), ExitStack()
-        stack.callback(self.does, inside.close)
-        self.does(lambda: inside.enter_context(self.app.pocket.serving()))
-
-    def does(self, work):
-        result = self._thread.submit(work).result()
-        self.events.put({"event": "step"})
-        return result
-
-    def answer(self, said):
-        act, proven = said.pop("act"), bool(said.pop("secret", 0))
-        if act == "subscribe":
-            return {"reply": {}}
-        reply = self._thread.submit(self.app.act, act, proven=proven, **said).result()
-        if act == "state":
-            reply |= {"passkey": self.passkey, "release": "0" * 64}
-        return reply if "error" in reply else {"reply": reply}
-
-    def others_approve(self, *names, with_number=False):
-        """Let time pass, in which the owners of these nodes approve every request."""
-
-        def approve():
-            self.app.serve(7)
-            for name in names:
-                for ticket in self.app.world.node(name).signing.tickets.live():
-                    number = request_number(ticket.request_id) if with_number else ""
-                    self.app.world.answer(name, Answer(ticket.request_id, True, number))
-            self.app.serve(20)
-
-        self.does(approve)
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from assent._client.payments.plan import Plan
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
 from cluster.protocol.records.payments import Role
+from policy.profile.lock_words import Present
 
 __all__ = ["report_plan"]
 
@@ -22,7 +23,8 @@ def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> No
         summary = summarise(Payment(plan.payment), wallet.book.wallet.network)
         progress(WithdrawalPlanned(summary, on_chain=record is not None))
     if subject is not None:
-        report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment)
+        present = Present(None if wallet.tip is None else wallet.tip.height, wallet.ledger.now_ms())
+        report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment, present)
     for notice in plan.notices:
         progress(notice)
     if with_approvers and subject is not None and party is not None and plan.attempt is not None:

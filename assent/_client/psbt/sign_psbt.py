@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from assent._client.events import SpendPrepared
+from assent._client.present import present_at
 from assent._client.psbt.derivations import with_derivations
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -57,8 +58,9 @@ def sign_psbt(
     """
     subject = _prepare(client, wallet_name, request, swap_id)
     history = client.asked_before(subject.spend)
-    unusual = Unusual.of(subject.spend, signed_before(history, subject.spend))
-    client.progress(SpendPrepared(subject.spend, tuple(unusual.replaces)))
+    present = present_at(client.party.datadir, subject.wallet, subject.spend.locktime)
+    unusual = Unusual.of(subject.spend, signed_before(history, subject.spend), present)
+    client.progress(SpendPrepared(subject.spend, tuple(unusual.replaces), present))
     if request.note:
         client.progress(NoteAttached(request.note))
     signatures = obtain_signature(

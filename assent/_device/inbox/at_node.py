@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from assent._client.members.news import members_if_known
 from assent._device.approvals import only_match, with_fingerprint
 from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
+from assent._device.inbox.lock_times import with_lock_distance
 from assent.node import Node
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown, is_blocked
@@ -34,7 +35,7 @@ class NodeInbox:
 
 def inbox_at_node(node: Node) -> NodeInbox:
     """Return everything that the owner of a running node can answer."""
-    pending = [with_fingerprint(matter) for matter in node.pending()]
+    pending = [with_lock_distance(node.datadir, with_fingerprint(matter)) for matter in node.pending()]
     members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
@@ -70,6 +71,8 @@ def find_at_node(node: Node, typed: str) -> Found[Matter | MemberChange]:
             entry = only_match(matches, digits, "assent pending")
             if isinstance(entry, PayeeProposed):
                 return found_proposal(entry, entry.id, digits)
+            if isinstance(entry, RequestShown):
+                entry = with_lock_distance(node.datadir, entry)
             return Found(entry, entry.id)
     return _find_payment(node, typed)
 
@@ -106,5 +109,5 @@ def _find_payment(node: Node, typed: str) -> Found[Matter]:
         raise unknown_id(typed, trouble)
     for matter in node.find(payment.request_id) if payment.request_id else ():
         if isinstance(matter, RequestShown) and matter.id.startswith(payment.request_id):
-            return Found(matter, matter.id, payment.doubt)
+            return Found(with_lock_distance(node.datadir, matter), matter.id, payment.doubt)
     raise no_open_request(payment)

@@ -6,6 +6,7 @@ import { asker, short, until } from "../words.mjs";
 import { carry } from "./carry.mjs";
 import { fundingNote } from "./channels.mjs";
 import { grantNote } from "./grants.mjs";
+import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
@@ -19,7 +20,7 @@ async function waiting(app, id, isOld) {
   const one = (await app.ask({ do: "pending" })).pending.find((known) => known.id === id);
   if (one) remember(one);
   else if (!isOld()) await follow(app, { id });
-  return one;
+  return withReportedHeight(app, one);
 }
 
 async function approve(app, one, number) {
@@ -56,7 +57,7 @@ async function more(app, one) {
     facts([
       totalRow(one),
       ...detailRows(one),
-      [t("approval.why"), [...whyAsked(one), awaitedRoles(one)].filter(Boolean).map((line) => el("div", {}, line))],
+      [t("approval.why"), whyAsked(one).map((line) => el("div", {}, line))],
       [t("approval.answers"), answers && progress(answers).map((line) => el("div", {}, line))],
       [t("approval.time-left"), until(one.expires_at_ms)],
       [t("payment.request"), el("code", {}, short(one.id))],
@@ -81,8 +82,9 @@ export async function approval(app, { id }, isOld) {
     body: [
       warnings(one),
       await fundingNote(app, one),
+      one.awaited_roles && el("small", {}, awaitedRoles(one)),
       await grantNote(app, one),
-      card(payees(one, requesterSays(one)), facts(feeRows(one)),
+      card(payees(one, requesterSays(one)), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
       await more(app, one),
     ],

@@ -13,7 +13,9 @@ const payments = new Map();
 // The invoice and the fee of each payment through channels, which the answer about a payment cannot hold.
 const invoices = new Map();
 
-export const remember = (request) => requests.set(request.id, { ...requests.get(request.id), ...request });
+// A wait that has ended is absent from a later reply.
+export const remember = (request) =>
+  requests.set(request.id, { ...requests.get(request.id), ...(request.state && { awaited_roles: undefined, awaited_nodes: undefined }), ...request });
 
 export const forgetPayment = (id) => payments.delete(id);
 

@@ -35,6 +35,12 @@ const needsAll = ({ isByChannel, answers }, missing) => isByChannel && answers.a
 
 const switchOn = (away) => away.length > 0 && t("payment.away", { names: names(away.map(quoted)), count: away.length });
 
+// The rules wait for a device that is not connected, as an air-gapped signer never is.
+const awaitsAbsent = ({ request, payment }) =>
+  (payment?.approvals ?? []).some((said) => said.reach === "unreachable" && request?.awaited_nodes?.includes(said.node));
+
+const carrying = (app, one) => one.isLive && !one.isByChannel && needsDevices(one.answers) && carry(app, one.request.id);
+
 // Who must do what. A device that is off is named only if those that are on cannot do its part.
 function whoActs(app, one) {
   const { answers, request } = one, still = stillOf(answers), lines = stillLines(answers);
@@ -51,7 +57,6 @@ function whoActs(app, one) {
   return [
     missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : (needsAll(one, missing) ? names : oneOf)(missing.map(quoted)) }),
     switchOn(off.filter((name) => missing.includes(name))),
-    awaitedRoles(request),
   ];
 }
 
@@ -78,7 +83,8 @@ function nextStep(app, one) {
   return [
     app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
     ...whoActs(app, one),
-    one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
+    awaitedRoles(request),
+    one.stage === "approved" && app.state.role === "node" && !app.state.desk && t(awaitsAbsent(one) ? "payment.approve-after" : "payment.keep-open"),
   ];
 }
 
@@ -125,7 +131,7 @@ function more(app, one) {
       [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
-    one.isLive && !one.isByChannel && needsDevices(one.answers) && carry(app, request.id),
+    !awaitsAbsent(one) && carrying(app, one),
     mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }
@@ -180,6 +186,7 @@ export async function payment(app, args) {
       app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
+      awaitsAbsent(one) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),

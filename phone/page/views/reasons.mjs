@@ -15,7 +15,7 @@ export function whyAsked({ asked_because: reasons = [] }) {
 }
 
 export const awaitedRoles = (request) =>
-  request?.awaited_roles && t("payment.awaited-roles", { names: names(request.awaited_roles.map(quoted)), length: length(request.awaited_ms) });
+  request?.awaited_roles && t("payment.awaited-roles", { names: names((request.awaited_nodes ?? request.awaited_roles).map(quoted)), length: length(request.awaited_ms) });
 
 // Why the node has no fresh view of the chain, and what to do about it.
 export const whyNoView = (codes) => codes.map((code) => `no-view.${code.replace("policy-chain-", "")}`).filter((key) => has(key)).map((key) => t(key));

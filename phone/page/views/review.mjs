@@ -2,7 +2,7 @@
 import { fiat, money, price } from "../amounts.mjs";
 import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
-import { firstDevice, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
+import { firstDevice, length, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
@@ -38,9 +38,11 @@ export function whoApproves({ needs }) {
   if (!needs) return false;
   if (needs.own === "refuse") return notice("bad", t("review.rules-refuse"), " ", whyRefused(needs.own_codes));
   const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
+  const required = needs.required ?? [], isChoice = required.length === 0 || required.length < count;
   return notice("info",
-    el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
-    needs.required?.length > 0 && el("p", {}, t("review.required", { names: names(needs.required.map(quoted)) })),
+    isChoice && el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
+    required.length > 0 && el("p", {}, t("review.required", { names: names(required.map(quoted)) })),
+    required.length > 0 && needs.or_after_ms && el("p", {}, t("review.or-after", { names: oneOf(required.map(quoted)), length: length(needs.or_after_ms) })),
     needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
     needs.own === "wait" && el("p", {}, t(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay")));
 }

@@ -2,7 +2,8 @@
 import { money, moneyMsat } from "../amounts.mjs";
 import { address, amount, el, icon, notice } from "../dom.mjs";
 import { locale, rich, t } from "../text.mjs";
-import { grouped, length, moment, plain, quoted } from "../words.mjs";
+import { grouped, length, moment, plain, quoted, until } from "../words.mjs";
+import { lockWarning } from "./lock-time.mjs";
 
 // A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
 export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
@@ -47,11 +48,12 @@ export const invoicesOf = (one) => (one.channel_payment ? [one.channel_payment] 
 
 export const invoiceClaims = (one) => invoicesOf(one).map((invoice) => claim("spend.invoice-says", invoice.words));
 
-function warningLines({ unusual_fee: fee, locked, replaces }) {
+function warningLines(one) {
+  const { unusual_fee: fee, locked, replaces } = one;
   return [
     fee && t(`spend.warn.fee-${fee}`),
-    locked?.height && t("spend.warn.until-block", { height: grouped(locked.height) }),
-    locked?.until_ms && t("spend.warn.until-time", { time: moment(locked.until_ms) }),
+    lockWarning(one),
+    locked?.until_ms > Date.now() && t("spend.warn.until-time", { time: moment(locked.until_ms), length: until(locked.until_ms) }),
     locked?.coin_blocks && t("spend.warn.coin-age", { length: length(locked.coin_blocks * 600_000) }),
     locked?.coin_s && t("spend.warn.coin-age", { length: length(locked.coin_s * 1000) }),
     ...(replaces ?? []).map((earlier) => t("spend.warn.replaces", { amount: money(earlier.leaving_sats - earlier.fee_sats), fee: money(earlier.fee_sats) })),

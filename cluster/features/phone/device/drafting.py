@@ -83,8 +83,11 @@ class Drafting(Drafts):
             earlier = self._signed_spend(subject, bumps)
             check_bump(spend, earlier, everything=shown.is_sweep)
             earlier_fee_sats = earlier.fee_sats
+        confirms_date = node.node.clocks.lacks_one_voucher(now)
         return DraftWeighed(
-            needs_of(node.judge, subject, node.roster, node.identity.public, now),
+            needs_of(
+                node.judge, subject, node.roster, node.identity.public, now, confirms_date=confirms_date
+            ),
             [output.payee.hex() for output in spend.outputs if self._has_paid(wallet, output.payee)],
             "policy-frozen" in node.judge.judge(subject, NO_REPLIES, now).codes,
             0

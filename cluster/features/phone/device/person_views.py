@@ -27,6 +27,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import Record
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.lock_words import Present
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["ApproverViews"]
@@ -114,7 +115,9 @@ class ApproverViews:
     def describe(self, view: RequestView) -> dict[str, object]:
         """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
         subject, spend = view.subject, view.subject.spend
-        unusual = Unusual.of(spend, approved_before(self.records, self.person.wallets, spend))
+        unusual = Unusual.of(
+            spend, approved_before(self.records, self.person.wallets, spend), Present(wall_ms=self.now_ms)
+        )
         earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
         approvals = approvals_at_approver(self.person, view)
         has_lapsed = self.person.name in approvals.lapsed
@@ -125,7 +128,7 @@ class ApproverViews:
             "state": view.state if view.state in _ENDED else "open",
             "match_words": request_words(subject.request_id),
             "expires_at_ms": view.expires_at_ms,
-            "lines": [*describe(spend, unusual.replaces), *earlier],
+            "lines": [*describe(spend, unusual.replaces, unusual.present), *earlier],
             "warnings": [*unusual.lines(), *earlier],
             "why": [],
             "reasons": [],

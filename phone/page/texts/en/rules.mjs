@@ -14,6 +14,8 @@ export default {
   "limits.tier.pocket-money": "Small payments",
   "limits.tier.known": "Listed payees",
   "limits.tier.usual": "Known suppliers",
+  "limits.tier.small": "Small payments",
+  "limits.tier.largest": "The largest payments",
   "limits.tier.larger": "Larger payments",
   "limits.tier.seen": "Ordinary payments",
   "limits.tier.everything": "All other payments",

@@ -1,0 +1,137 @@
+"""What the page says under the ready policy of three tiers. The phone is node1, and node2 is the air-gapped signer."""
+
+from contextlib import ExitStack, closing
+
+import pytest
+from handset.real_worker import CLOCK, RealWorker
+from handset.standin import Server
+from handset.viewer import MAKE_PASSKEY
+from profiles.shipped import texts
+from worlds.btcd import MINER
+from worlds.phone_app import PhoneApp
+
+pytestmark = pytest.mark.slow
+
+POLICY = texts("tiers").text.partition("\ntests:")[0].replace("[offline]", "[role2]")
+REQUIRED = "Your rules require “node2”"
+
+
+@pytest.fixture
+def tiers(browser, tmp_path, monkeypatch, capsys):
+    def make():
+        app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=POLICY, coins=(90_000_000,) * 4)
+        app.world.stop("node2")
+        app.world.run(ms=60_000)
+        return app
+
+    with ExitStack() as stack:
+        worker = RealWorker(stack, make)
+        server = Server(worker)
+        stack.callback(server.shutdown)
+        phone = stack.enter_context(closing(browser.phone(server.url)))
+        phone.at("home")
+        worker.passkey = phone.run(MAKE_PASSKEY)
+        load(phone, worker)
+        yield phone, worker
+
+
+def load(phone, worker):
+    phone.reload()
+    phone.run(CLOCK % worker.app.world.now.wall_ms)
+    phone.at("home")
+
+
+def reopen(phone, worker, *, hours):
+    app = worker.app
+    worker.does(lambda: (app.shut(), app.pocket.skip(hours), app.serve(10), app.open()))
+    load(phone, worker)
+
+
+def preview(phone, amount_sats):
+    phone.press("Send")
+    phone.type("To", MINER)
+    phone.type("Amount", str(amount_sats))
+    phone.press("Continue")
+    phone.at("review")
+    return phone.text
+
+
+def send(phone, worker):
+    """Confirm the preview, and approve on the computer."""
+    phone.press("Send")
+    phone.at("payment")
+    worker.others_approve("node0", with_number=True)
+
+
+def spend_the_budget(phone, worker):
+    for amount_sats in (9_000_000, 9_000_001):
+        assert REQUIRED not in preview(phone, amount_sats)
+        send(phone, worker)
+        phone.reads("Speed up")
+        phone.press("Done")
+    worker.does(worker.app.pocket.node.confirm)
+
+
+def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_signer_after_three(
+    tiers, looked
+):
+    phone, worker = tiers
+    for step in ("Settings", "Limits"):
+        phone.press(step)
+    phone.reads("It must be signed by node2, or wait 3 days")
+    assert all(title in phone.text for title in ("Small payments", "Larger payments", "The largest payments"))
+    looked(phone, "tiers-limits")
+    load(phone, worker)
+
+    shown = preview(phone, 50_000_000)
+    assert REQUIRED in shown and "Otherwise it waits 3 days" in shown and "“node0” or" not in shown
+    looked(phone, "tiers-preview")
+    send(phone, worker)
+    phone.reads("approve it here again after that")
+    assert "For another 3 days" in phone.text and "Keep this app open" not in phone.text
+    looked(phone, "tiers-waiting")
+
+    reopen(phone, worker, hours=48)
+    phone.press("50\u202f000\u202f000")
+    phone.at("approval")
+    phone.reads("“node2” must be among those who sign")
+    looked(phone, "tiers-request")
+    phone.press("Approve")
+    phone.at("payment")
+    worker.others_approve()
+    phone.reads("Carry to the air-gapped signer")
+
+    reopen(phone, worker, hours=25)
+    phone.press("50\u202f000\u202f000")
+    phone.at("approval")
+    assert "must be among" not in phone.text
+    phone.press("Approve")
+    phone.at("payment")
+    worker.others_approve()
+    phone.reads("Speed up")
+
+
+def test_on_the_second_day_the_preview_counts_the_time_for_which_the_app_was_closed(tiers):
+    phone, worker = tiers
+    spend_the_budget(phone, worker)
+    reopen(phone, worker, hours=20)
+    assert REQUIRED in preview(phone, 9_000_002)
+    reopen(phone, worker, hours=5)
+    assert REQUIRED not in preview(phone, 9_000_002)
+    send(phone, worker)
+    phone.reads("Speed up")
+
+
+def test_on_the_second_day_a_request_needs_neither_the_number_nor_the_signer(tiers):
+    phone, worker = tiers
+    spend_the_budget(phone, worker)
+    reopen(phone, worker, hours=25)
+    worker.does(lambda: worker.app.pocket("pay", MINER, "9000002sat", fails=5))
+    worker.others_approve("node0")
+    phone.press("asks to send")
+    phone.at("approval")
+    assert "must be among" not in phone.text
+    phone.press("Approve")
+    phone.at("payment")
+    worker.others_approve()
+    assert worker.does(worker.app.pocket.payments)[-1]["status"] == "broadcast"
