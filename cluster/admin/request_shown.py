@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.once_dated import demands_once_dated
+from cluster.admin.one_owner import has_one_owner
 from cluster.admin.pending import RequestShown
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import (
@@ -22,6 +23,7 @@ from cluster.protocol.requests.match_words import request_words
 from cluster.signer.judge.judgement import NO_REPLIES, Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import Ticket, TicketTrace
+from policy.judging.rescuing import is_rescue
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Unusual, describe
 
@@ -67,6 +69,7 @@ def request_shown(
         txid=subject.spend.txid_hex or None,
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
+        may_cancel=_may_cancel(node, ticket),
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)
     if now is not None and node.policies.own.is_phone and node.clocks.lacks_one_voucher(now):
@@ -83,6 +86,13 @@ def _present(node: Node, judge: Judge, ticket: Ticket, now: Now | None) -> Prese
     has_policy = judge.profiles.profile_for(ticket.wallet_id) is not None
     chain = judge.facts(ticket.subject, NO_REPLIES, now).chain if has_policy else None
     return Present(None if chain is None else chain.tip_height, now.wall_ms)
+
+
+def _may_cancel(node: Node, ticket: Ticket) -> bool:
+    profile, subject = node.judge.profiles.profile_for(ticket.wallet_id), ticket.subject
+    if profile is None or subject.is_channel_payment or not subject.spend.sent_sats:
+        return False
+    return has_one_owner(profile, node.roster) and not is_rescue(profile, subject.spend)
 
 
 def ended_request(node: Node, trace: TicketTrace) -> RequestShown:

@@ -9,6 +9,7 @@ import { grantNote } from "./grants.mjs";
 import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
+import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
 import { needsDevices, stillLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
@@ -24,8 +25,16 @@ async function waiting(app, id, isOld) {
 }
 
 async function approve(app, one, number) {
-  await app.proven({ do: "answer", id: one.id, yes: true, number });
-  await follow(app, one);
+  const secret = await app.passkey();
+  // The view is not redrawn during a tap or the passkey's prompt, so it may lack a refusal.
+  const [now] = (await app.ask({ do: "find", prefix: one.id })).found;
+  if (now && isRefusedElsewhere(now) && !isRefusedElsewhere(one)) {
+    secret.fill?.(0);
+    return app.go("approval", { id: one.id }, { replace: true });
+  }
+  await app.phone.ask({ do: "answer", id: one.id, yes: true, number }, secret);
+  app.chores.reset();
+  return follow(app, one);
 }
 
 // A node freezes all its wallets, which its owner can undo. The next view offers to freeze all nodes, which nobody can undo.
@@ -70,6 +79,9 @@ export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
   const refuse = () => app.ask({ do: "answer", id, yes: false });
+  const refusal = button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no");
+  const cancel = async () => { await refuse(); await follow(app, one); await cancelRefused(app, one); };
+  const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
   const wrong = async () => {
     await refuse().catch(() => {}); // the request may have just ended; freeze anyway
     await freeze(app, one.wallet);
@@ -89,14 +101,20 @@ export async function approval(app, { id }, isOld) {
       await more(app, one),
     ],
     acts: [
-      one.number ? button(t("do.approve"), () => app.go("number", { id }, { replace: true }), "yes") : button(t("do.approve"), () => approve(app, one), "yes key"),
-      button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no"),
+      step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), isRefusedElsewhere(one) ? "no" : "yes") : button(t("do.approve"), () => approve(app, one), "yes key"),
+      one.may_cancel ? el("div", { class: "side-by-side" }, refusal, button(t("refusing.cancel"), cancel, "no")) : refusal,
       button(t("approval.wrong"), wrong, "wrong"),
     ],
   };
 }
 approval.live = true;
 approval.dated = true;
+
+export async function overrule(app, { id }, isOld) {
+  const one = await waiting(app, id, isOld);
+  return one && overruling(one, () => approve(app, one), () => app.go("approval", { id }, { replace: true }));
+}
+overrule.dated = true;
 
 // If the policy requires it, the owner types a number from the requesting device, which shows that they saw both screens.
 export async function number(app, { id }, isOld) {

@@ -4,6 +4,7 @@ import { scan } from "../scan.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, grouped, moment, names } from "../words.mjs";
 import { download } from "./backup.mjs";
+import { warnings } from "./spend.mjs";
 
 const FRAME_MS = 250;
 const MAX_FILE_BYTES = 8 * 1024 ** 2; // the largest bundle as text
@@ -64,6 +65,7 @@ export async function codes(app, { request }, isOld) {
     body: [
       one.good_until_ms < Date.now() && notice("bad", t("carry.expired")),
       one.needs_own && notice("wait", t("carry.locks")),
+      warnings(one),
       stage,
       place,
       command("assent offline sign --camera --qr", t("carry.show.command", { name: one.to })),

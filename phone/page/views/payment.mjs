@@ -9,6 +9,7 @@ import { carry } from "./carry.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
+import { cancelRefused } from "./refusing.mjs";
 import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
@@ -17,6 +18,9 @@ import { onComputer } from "./technical.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
+
+// How the first device explains a stopped payment that only a reorganisation could bring back.
+const RULED_OUT = /a confirmed transaction has spent its coins$/;
 
 const isOthersTurn = (one) => ["waiting", "approved"].includes(one.stage);
 const maySignWithout = (one) => ["refused-here", "rules-refuse"].includes(one.stage);
@@ -91,6 +95,7 @@ function nextStep(app, one) {
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
 function mayStillConfirm({ stage, payment, request, isLive }) {
   if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded", "ln-failed"].includes(stage)) return false;
+  if (RULED_OUT.test(payment.explanation)) return false;
   const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
@@ -144,9 +149,10 @@ function acts(app, one) {
     one.isAsked && button(t("payment.review"), () => app.go("approval", { id: one.request.id }, { replace: true }), "yes"),
     one.stage === "sign-again" && !one.isAsked && button(t("payment.sign-again"), signAgain, "yes key"),
   ].filter(Boolean);
+  const isShared = one.request?.may_cancel && payment?.status === "awaiting_approval" && ["pay", "invoice"].includes(payment.kind);
   const changes = [
     payment?.can_bump && button(t("bump.button"), () => speedUp(app, wallet, id), "no"),
-    payment?.can_cancel && button(t("cancel.button"), cancel, "no"),
+    payment?.can_cancel ? button(t("cancel.button"), cancel, "no") : isShared && button(t("cancel.button"), () => cancelRefused(app, one.request), "no"),
   ].filter(Boolean);
   return [...first, changes.length > 0 && el("div", { class: "side-by-side" }, changes), button(t("do.done"), app.home, first.length ? "no" : "")];
 }

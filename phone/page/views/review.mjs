@@ -7,6 +7,7 @@ import { clock } from "./clock.mjs";
 import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
+import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { stageOfPayment } from "./stages.mjs";
 import { awaitsChain } from "./stages.mjs";
@@ -15,14 +16,21 @@ import { onComputer } from "./technical.mjs";
 const SPEEDS = [2, 6, 144];
 
 // Confirm a draft, and show its payment. A first device of release 3 names no payment.
-export async function confirm(app, { spend, wallet }) {
-  checkRateIsUsed();
+async function send(app, { spend, wallet }) {
   const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
   forgetPayment(payment);
   app.chores.reset();
   history.replaceState({ name: "home", args: {} }, ""); // going back must not offer this draft again
   await (id || payment ? app.go("payment", { wallet, id: payment, request: id }) : app.go("history", { wallet }));
 }
+
+export async function confirm(app, one) {
+  checkRateIsUsed();
+  await (isRefusedElsewhere(one) ? app.go("overrule-draft", one, { replace: true }) : send(app, one));
+}
+
+export const overruleDraft = (app, one) => overruling(one, () => send(app, one), app.home);
+overruleDraft.dated = true;
 
 // Sending stays possible, because this device does not know the others' rules.
 const intentNotice = ({ needs }) => lacksIntent(needs?.own_codes) &&

@@ -60,7 +60,7 @@ function warningLines(one) {
   ].filter(Boolean);
 }
 
-const PRECEDENTS = { "REFUSED BEFORE": "refused", REPEAT: "repeat" };
+const PRECEDENTS = { "REFUSED ELSEWHERE": "elsewhere", "REFUSED BEFORE": "refused", REPEAT: "repeat" };
 
 const labelOf = (line) => Object.keys(PRECEDENTS).find((label) => line.startsWith(`${label}: `));
 

@@ -1,6 +1,6 @@
 // The everyday views, by name. The phone and the dashboard share them.
 import { alarm } from "./alarm.mjs";
-import { approval, number } from "./approval.mjs";
+import { approval, number, overrule } from "./approval.mjs";
 import { channels } from "./channels.mjs";
 import { history } from "./history.mjs";
 import { home } from "./home.mjs";
@@ -8,11 +8,11 @@ import { channelPayment, invoice, newInvoice, noChannel, payInvoice } from "./in
 import { payment } from "./payment.mjs";
 import { receive, request } from "./receive.mjs";
 import { bump, cancel } from "./replace.mjs";
-import { review } from "./review.mjs";
+import { overruleDraft, review } from "./review.mjs";
 import { send } from "./send.mjs";
 import { settings, update } from "./settings.mjs";
 
 export const WALLET_VIEWS = {
-  alarm, approval, bump, cancel, channels, history, home, invoice, number, payment, receive, request, review, send, settings, update,
-  "channel-payment": channelPayment, "new-invoice": newInvoice, "no-channel": noChannel, "pay-invoice": payInvoice,
+  alarm, approval, bump, cancel, channels, history, home, invoice, number, overrule, payment, receive, request, review, send, settings, update,
+  "channel-payment": channelPayment, "new-invoice": newInvoice, "no-channel": noChannel, "overrule-draft": overruleDraft, "pay-invoice": payInvoice,
 };

@@ -20,6 +20,7 @@ from cluster.features.airgap.encodings.limits import TooManyFrames
 from cluster.features.airgap.encodings.qr import modules
 from cluster.features.airgap.encodings.series import Series, series
 from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
+from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.features.phone.device.node import PhoneNode
 from cluster.protocol.messages.codec import decode, encode
@@ -95,6 +96,7 @@ class Carrying:
             "approved": sorted(
                 name_of(node) for node, reservation in brought.reserved.items() if reservation.entry
             ),
+            "warnings": refusal_warnings(header.request_id, brought.bundle, brought.letters, self._roster),
             "needs_own": self._needs_own(brought),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",
             "who": names(reply, self._roster) if reply else "",
