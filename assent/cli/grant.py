@@ -94,8 +94,8 @@ def grant_make(
             Level.WARNING,
         )
     outlook = _outlooks(call, [made]).get(made.id)
-    for line, level in _outlook_lines(outlook):
-        call.output.talk(line, level)
+    if outlook is not None:
+        _explain(call.output, outlook)
     call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
 
 
@@ -104,13 +104,12 @@ def grant_make(
 def grant_list(call: Call) -> None:
     """List this node's grants (pre-approvals). If the node is running, also show how much is left of each."""
     grants = list_grants(call.locate())
-    outlooks, output, rows = _outlooks(call, grants), call.output, []
-    for entry in grants:
-        lines = _outlook_lines(outlooks.get(entry.id))
-        rows += _rows(output, entry)
-        rows += [output.styled(output.amounts(f"  {line}"), level) for line, level in lines]
+    outlooks = _outlooks(call, grants)
+    rows = [row for entry in grants for row in _rows(call.output, entry)]
     facts = [_facts(entry, outlooks.get(entry.id)) for entry in grants]
-    output.give({"grants": facts}, "\n".join(rows) or "nothing is granted here")
+    call.output.give({"grants": facts}, "\n".join(rows) or "nothing is granted here")
+    for grant_id, outlook in outlooks.items():
+        _explain(call.output, outlook, f"{grant_id[:16]}: ")
 
 
 @grant.command("revoke")
@@ -137,14 +136,12 @@ def _facts(entry: GrantShown, outlook: GrantOutlook | None) -> dict[str, object]
     return {**asdict(entry), "outlook": outlook}
 
 
-def _outlook_lines(outlook: GrantOutlook | None) -> list[tuple[str, Level]]:
-    if outlook is None:
-        return []
-    return [
-        (outlook.summary, Level.WARNING if outlook.needs_person else Level.INFO),
-        *((f"  {name}: {step}", Level.INFO) for name, step in outlook.steps.items()),
-        *((demand, Level.WARNING) for demand in outlook.demands),
-    ]
+def _explain(output: Output, outlook: GrantOutlook, prefix: str = "") -> None:
+    output.talk(prefix + outlook.summary, Level.WARNING if outlook.needs_person else Level.INFO)
+    for name, step in outlook.steps.items():
+        output.talk(f"  {name}: {step}")
+    for demand in outlook.demands:
+        output.talk(f"  {demand}", Level.WARNING)
 
 
 def _rows(output: Output, entry: GrantShown) -> list[str]:

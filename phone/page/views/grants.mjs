@@ -43,7 +43,7 @@ export async function grantNote(app, request) {
   if (!cause) return undefined;
   const lacksTime = cause.why === "grant-clock" && !(await app.ask({ do: "status" })).date_to_confirm_ms;
   return [
-    el("p", { class: "soft" }, t("grant.left.before", { left: allowed(cause.left_sats, cause.left_payments) }), " ", awaitedRoles(request)),
+    el("p", { class: "lead" }, t("grant.left.before", { left: allowed(cause.left_sats, cause.left_payments) }), " ", awaitedRoles(request)),
     lacksTime && await clock(app, t("grant.clock")),
   ];
 }

@@ -112,7 +112,7 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert shown[0] == f"{str(made['id'])[:16]}  vault: to {TO} until 2029-01-31, node0 must sign"
         assert shown[1] == "  [####################] 100_000sat of 100_000sat left"
         assert shown[2] == "  [####################] 12 of 12 payments left"
-        assert "  [####################] 50_000sat of 50_000sat left (this node's part)" in shown
+        assert shown[4] == "  [####################] 50_000sat of 50_000sat left (this node's part)"
         assert run(["grant", "revoke", str(made["id"])[:12], *AT_NODE]) == 0
         assert capsys.readouterr().out == f"ended: {made['id']}\n"
         assert run(["grant", "list", *AT_NODE, "--json"]) == 0
@@ -145,8 +145,9 @@ def test_a_phone_and_an_air_gapped_signer_leave_no_unattended_quorum(
     world.adopt("node0", tiers.replace("[offline]", "[role2]"))
     with home.running():
         assert run([*MAKE, "--sum", "1btc", "--must-sign", "node0", *AT_NODE, *PASS]) == 0
+        made = capsys.readouterr().err
         assert run(["grant", "list", *AT_NODE]) == 0
-    for text in capsys.readouterr():
+    for text in (made, capsys.readouterr().err):
         assert "no quorum can use this grant unattended: 2 nodes must sign, and only node0" in text
         assert "node1: its share is locked" in text and "node2: it cannot use a grant" in text
         assert "above 10_000_000sat still needs the signature of role2 (or 3d" in text
