@@ -72,7 +72,7 @@ class Owner:
         while (prompt := at.see(r"The amount: |Its fee: |the address: |showed: |Signed\.")[0]).endswith(": "):
             if "amount" in prompt or "fee" in prompt:
                 lead = "pay" if "amount" in prompt else "fee"
-                at.type(re.search(rf"\n  {lead} .*?([\d,]+ sat)", at.screen)[1])
+                at.type(re.search(rf"\n  {lead}:? .*?([\d,]+ sat)", at.screen)[1])
             else:
                 at.type(address[-6:] if "address" in prompt else self.payment()["number"])
         assert at.end() == 0 and at.screen.count("Passphrase: ") == 1, at.screen
