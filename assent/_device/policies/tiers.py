@@ -66,7 +66,7 @@ def _within(text: str, where: str, least_sats: int, most_sats: int) -> int:
     if not least_sats <= amount <= most_sats:
         bound = f"at least {sats(least_sats)}" if amount < least_sats else f"at most {sats(most_sats)}"
         raise UsageError(
-            f"{where}: {sats(amount)} leaves no room for all three tiers; give {bound}", code="invalid-amount"
+            f"{where}: {sats(amount)} does not give three rising tiers; give {bound}", code="invalid-amount"
         )
     return amount
 
