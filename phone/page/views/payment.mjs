@@ -43,6 +43,8 @@ const switchOn = (away) => away.length > 0 && t("payment.away", { names: names(a
 const awaitsAbsent = ({ request, payment }) =>
   (payment?.approvals ?? []).some((said) => said.reach === "unreachable" && request?.awaited_nodes?.includes(said.node));
 
+const mustBeCarried = ({ request, answers }) => request && stillOf(answers)?.acts.some((act) => act.kind === "carry");
+
 const carrying = (app, one) => one.isLive && !one.isByChannel && needsDevices(one.answers) && carry(app, one.request.id);
 
 // Who must do what. A device that is off is named only if those that are on cannot do its part.
@@ -52,9 +54,7 @@ function whoActs(app, one) {
   if (lines) {
     const lacking = (still ? deviceActs(still) : []).filter((act) => !["connect", "carry"].includes(act.kind) && act.names.filter((name) => !off.includes(name)).length < act.count);
     const away = off.filter((name) => name !== app.state.name && lacking.some((act) => act.names.includes(name)));
-    const isCarried = request && still?.acts.some((act) => act.kind === "carry");
-    const carrying = isCarried ? [t("still.carry.how", { id: request.id.slice(0, 8) }), awaitedRoles(request)] : [];
-    return [...lines, ...carrying, switchOn(away), one.deadlineMs > Date.now() && t("still.until", { time: moment(one.deadlineMs) })];
+    return [...lines, switchOn(away), one.deadlineMs > Date.now() && t("still.until", { time: moment(one.deadlineMs) })];
   }
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
   const people = missing.filter((name) => answers.people.includes(name));
@@ -136,7 +136,7 @@ function more(app, one) {
       [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
-    !awaitsAbsent(one) && carrying(app, one),
+    !awaitsAbsent(one) && !mustBeCarried(one) && carrying(app, one),
     mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }
@@ -192,7 +192,7 @@ export async function payment(app, args) {
       app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
-      awaitsAbsent(one) && carrying(app, one),
+      (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
@@ -202,7 +202,9 @@ export async function payment(app, args) {
       caveat && el("small", {}, caveat),
       isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device ? quoted(one.payment.device) : firstDevice() })),
       isReported(one) && !app.state.desk && el("small", {}, t("payment.reported", { first: firstDevice() })),
-      isOthersTurn(one) && one.request && command(`assent approve ${one.request.id.slice(0, 16)}`, t("payment.approve-there")),
+      isOthersTurn(one) && one.request && (mustBeCarried(one)
+        ? command(`assent offline carry ${one.request.id.slice(0, 16)} --out FOLDER`, t("still.carry.how"))
+        : command(`assent approve ${one.request.id.slice(0, 16)}`, t("payment.approve-there"))),
       more(app, one),
     ],
     acts: acts(app, one),

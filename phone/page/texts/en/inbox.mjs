@@ -10,7 +10,7 @@ export default {
   "still.owner": { one: "The owner of {who} must approve.", other: "The owners of {who} must approve." },
   "still.connect": { one: "{who} must take part but is not connected. Switch it on or, if it is air-gapped, carry the payment to it.", other: "{who} must take part but are not connected. Switch them on, or carry the payment to one that is air-gapped." },
   "still.carry": { one: "The air-gapped signer {who} must sign.", other: "The air-gapped signers {who} must sign." },
-  "still.carry.how": "Carry it there with this phone, or run this on your computer: assent offline carry {id} --out FOLDER",
+  "still.carry.how": "To carry it on a drive, type this on your computer:",
   "still.answer": "{who} must still answer.",
   "still.delay": "A delay ends on {time}.",
   "still.nobody": "Nobody else needs to approve.",

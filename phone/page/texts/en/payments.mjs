@@ -161,7 +161,7 @@ export default {
   "payment.freeze": "Freeze the wallet",
   "payment.freeze-others": "Freeze the other devices",
   "payment.delay-left": "The delay ends in {length}.",
-  "payment.approve-after": "To send it without them, approve it here again after that.",
+  "payment.approve-after": "After that, this phone signs it when you open the app, or asks you once more.",
   "payment.awaited-roles": "For another {length}, {names} must be among those who sign.",
   "payment.match-words": "Match words, as the approvers see them",
   "payment.txid": "Transaction",
