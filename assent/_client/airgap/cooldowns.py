@@ -6,6 +6,7 @@ This is for display only. The signer computes the age itself, from the same sign
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import ClassVar, Literal
 
 from msgspec import Struct
@@ -14,6 +15,7 @@ from assent._client.airgap.relay import Relay
 from assent.events import Event, Level
 from cluster.admin.end_words import end_date
 from cluster.admin.pending import ChangeShown
+from cluster.errors import ClusterError
 from cluster.features.airgap.protocol.bundles import read_reserved
 from cluster.protocol.messages.codec import Message, header_of, open_inner
 from cluster.protocol.messages.kinds import (
@@ -108,7 +110,9 @@ def policy_news(answer: Sequence[Message], relay: Relay) -> Iterator[Event]:
     roster, me = relay.roster, relay.board.me
     for reply in (message.body for message in answer):
         if isinstance(reply, PolicyConsent) and not reply.yes:
-            known = relay.changes(reply.change_id.hex()) if relay.changes else ()
+            known: Sequence[ChangeShown] = ()
+            with suppress(ClusterError):  # an answer that completes a link restarts the node
+                known = relay.changes(reply.change_id.hex()) if relay.changes else ()
             is_late = any(change.state == ChangeState.IN_FORCE for change in known)
             yield CancellationCarried(roster.name_of(reply.node), is_late)
     ended = {message.body.change_id for message in answer if isinstance(message.body, PolicyEnded)}
