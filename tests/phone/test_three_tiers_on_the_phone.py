@@ -87,7 +87,7 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     assert REQUIRED in shown and "Otherwise it waits 3 days" in shown and "“node0” or" not in shown
     looked(phone, "tiers-preview")
     send(phone, worker)
-    phone.reads("approve it here again after that")
+    phone.reads("After that, this phone signs it")
     assert "For another 3 days" in phone.text and "Keep this app open" not in phone.text
     looked(phone, "tiers-waiting")
 
@@ -102,13 +102,8 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     phone.reads("Carry to the air-gapped signer")
 
     reopen(phone, worker, hours=25)
-    phone.press("50\u202f000\u202f000")
-    phone.at("approval")
-    assert "must be among" not in phone.text
-    phone.press("Approve")
-    phone.at("payment")
     worker.others_approve()
-    phone.reads("Speed up")
+    assert worker.does(worker.app.pocket.payments)[-1]["status"] == "broadcast"
 
 
 def test_on_the_second_day_the_preview_counts_the_time_for_which_the_app_was_closed(tiers):
@@ -117,6 +112,10 @@ def test_on_the_second_day_the_preview_counts_the_time_for_which_the_app_was_clo
     reopen(phone, worker, hours=20)
     assert REQUIRED in preview(phone, 9_000_002)
     reopen(phone, worker, hours=5)
+    for step in ("Settings", "Limits"):
+        phone.press(step)
+    phone.reads("Limits refill once the time on this device is confirmed")
+    load(phone, worker)
     assert REQUIRED not in preview(phone, 9_000_002)
     send(phone, worker)
     phone.reads("Speed up")

@@ -71,6 +71,7 @@ export async function codes(app, { request }, isOld) {
       command("assent offline sign --camera --qr", t("carry.show.command", { name: one.to })),
       card(facts([
         [t("carry.words"), el("b", {}, one.match_words)],
+        [t("carry.number"), one.number && el("code", {}, one.number)],
         [t("carry.until"), moment(one.good_until_ms)],
         [t("carry.approved"), names(one.approved)],
       ]), el("p", { class: "soft" }, t("carry.take-along"))),

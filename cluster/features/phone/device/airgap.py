@@ -23,10 +23,12 @@ from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
 from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.features.phone.device.node import PhoneNode
+from cluster.features.phone.device.own_approvals import OwnApprovals
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.offline import BundleAsk, BundleReply, Outcome
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.subject import request_number
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["Carrying"]
@@ -97,6 +99,7 @@ class Carrying:
                 name_of(node) for node, reservation in brought.reserved.items() if reservation.entry
             ),
             "warnings": refusal_warnings(header.request_id, brought.bundle, brought.letters, self._roster),
+            "number": self._own_number(header.request_id),
             "needs_own": self._needs_own(brought),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",
             "who": names(reply, self._roster) if reply else "",
@@ -141,6 +144,12 @@ class Carrying:
         """Delete the files stored for an exchange with an air-gapped signer, without cancelling the signing request."""
         await self._store(request, None)
         return {}
+
+    def _own_number(self, request_id: bytes) -> str:
+        """Return the number of a payment that was entered here. Any other must be read on the requesting device."""
+        ticket = self._node.node.ticket(request_id)
+        entered = {kept.psbt_id for kept in OwnApprovals(self._node, self._journal, self._world).entered}
+        return request_number(request_id) if ticket is not None and ticket.psbt_id in entered else ""
 
     def _needs_own(self, brought: VerifiedBundle) -> bool:
         """Return True if every quorum in a bundle has this phone, whose nonces last only while it is unlocked."""

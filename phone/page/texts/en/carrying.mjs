@@ -17,6 +17,7 @@ export default {
   "carry.expired": "These codes have expired. Start the payment again.",
   "carry.locks": "This phone can finish the payment only for five minutes after your approval. If you need longer, approve it on another device too, leave that one on, and make the codes again.",
   "carry.words": "Match words",
+  "carry.number": "Number, if it asks for one",
   "carry.until": "Valid until",
   "carry.approved": "Approved by",
   "carry.take-along": "Take along the address as the payee gave it to you, and any number that the asking device shows. The codes stay here without a network.",
