@@ -122,11 +122,13 @@ def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_sa
     at.answer("The amount: ", "no")
     assert at.end() == 4
     for screen in (at.screen, typed(devices, "offline", "pending")):
-        print(screen)
         assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}`", screen), screen
-    print(typed(devices, "offline", "policy", "cancel", change))
+    typed(devices, "offline", "policy", "cancel", change)
     assert "home has not confirmed" in typed(devices, "offline", "pending")
-    print(devices.run("home", "offline", "import", f"from-offline-{change[:8]}.bundle").stderr)
+    assert (
+        "passed on your cancellation"
+        in devices.run("home", "offline", "import", f"from-offline-{change[:8]}.bundle").stderr
+    )
     assert change not in devices.run("home", "pending", "--json").stdout
     round_trip(safe)
     assert change not in typed(devices, "offline", "pending")
