@@ -79,9 +79,9 @@ export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
   const refuse = () => app.ask({ do: "answer", id, yes: false });
-  const refusal = button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no");
   const cancel = async () => { await refuse(); await follow(app, one); await cancelRefused(app, one); };
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
+  const look = `${isRefusedElsewhere(one) ? "no" : "yes"} ${one.may_cancel ? "half" : "whole"}`;
   const wrong = async () => {
     await refuse().catch(() => {}); // the request may have just ended; freeze anyway
     await freeze(app, one.wallet);
@@ -101,8 +101,9 @@ export async function approval(app, { id }, isOld) {
       await more(app, one),
     ],
     acts: [
-      step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), isRefusedElsewhere(one) ? "no" : "yes") : button(t("do.approve"), () => approve(app, one), "yes key"),
-      one.may_cancel ? el("div", { class: "side-by-side" }, refusal, button(t("refusing.cancel"), cancel, "no")) : refusal,
+      step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), look) : button(t("do.approve"), () => approve(app, one), `${look} key`),
+      button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no"),
+      one.may_cancel && button(t("refusing.cancel"), cancel, "no"),
       button(t("approval.wrong"), wrong, "wrong"),
     ],
   };
