@@ -99,6 +99,23 @@ def test_wrong_files_and_interruptions_lose_nothing(walk):
     assert "Extra step" not in walk.home.screen
 
 
+def test_after_a_restart_before_the_codes_all_begin_again_with_their_seed_phrases(walk):
+    starts(walk)
+    walk.introduces()
+    walk.brings_plan()
+    walk.home.see(ASKED)
+    walk.devices.typed["phone"].kill()
+    restarts_home(walk)
+    invitation = walk.home.see(r"assent join (\S+)")[1]
+    walk.devices.begin("phone", "join", invitation).answer("Passphrase: ", "the passphrase of phone")
+    walk.carries(1)
+    walk.signer.see("skipped .*run this command again")
+    restarts_signer(walk)
+    walk.carries(2)
+    walk.brings_codes(walk.types_online(*walk.brings_plan(), "home", "phone"))
+    walk.awaits(7)
+
+
 def test_a_no_on_the_signer_ends_the_set_up_everywhere(walk):
     starts(walk)
     walk.introduces()
