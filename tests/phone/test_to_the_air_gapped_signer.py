@@ -21,6 +21,7 @@ from cluster.features.airgap.encodings.series import series
 from cluster.features.phone.device.airgap import Carrying
 from cluster.features.phone.device.browser import round_trip_acts
 from cluster.features.phone.device.host import ROUND_TRIP, Journal
+from cluster.signer.node.owner_commands import Answer
 
 
 class Three(SafeWorld):
@@ -92,6 +93,13 @@ def test_a_scanned_answer_outlasts_a_lock_and_a_silent_line(pocket):
     pocket.open()
     assert pocket.hand_in() == "final"
     assert pocket.world.is_paid(pocket.view)
+
+
+def test_the_phone_shows_the_refusal_that_its_bundle_carries(pocket):
+    pocket.world.answer("home", Answer(pocket.view.subject.request_id, False))
+    pocket.world.run(ms=1_000)
+    pocket.export()
+    assert pocket.act("trip")["warnings"] == ("REFUSED ELSEWHERE: this payment was refused on home",)
 
 
 def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):
