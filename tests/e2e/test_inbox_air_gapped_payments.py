@@ -123,7 +123,7 @@ def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_sa
     assert at.end() == 4
     for screen in (at.screen, typed(devices, "offline", "pending")):
         assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}`", screen), screen
-    typed(devices, "offline", "policy", "cancel", change)
+    typed(devices, "offline", "refuse", change)
     assert "home has not confirmed" in typed(devices, "offline", "pending")
     assert (
         "passed on your cancellation"

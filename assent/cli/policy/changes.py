@@ -12,8 +12,6 @@ import click
 from assent._device.approvals import hex_prefix, only_match
 from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.inbox import devices
-from assent.cli.inbox.reply import Reply
 from assent.cli.owner import owner_signer
 from assent.cli.policy.shown import (
     NO_CHANGES,
@@ -90,16 +88,13 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
 
     You can always cancel a change to this node's policy. You can cancel another node's change only if that
     node's policy gives you a veto. CHANGE-ID comes from `assent policy changes`. Its first 8 hex digits are
-    enough.
+    enough. On an air-gapped signer, use `assent refuse`.
     """
     datadir = call.locate()
     if _is_approver(datadir):
         from assent.cli.policy.person_changes import answer_change
 
         answer_change(call, change_id, consent=False, skip_prompt=True)
-        return
-    if datadir.config_file.exists() and devices.device_kind(call) == "signer":
-        devices.answer(call, Reply(change_id, approves=False))
         return
     node = Node(datadir)
     result = node.refuse(_find(node, change_id).id).about
