@@ -6,10 +6,12 @@ import json
 import re
 import time
 from contextlib import closing
+from subprocess import DEVNULL, PIPE, Popen
 
 import pytest
 from e2e.joined import FRIEND, QUICK, Devices
 from e2e.offline_device import Safe, joins
+from e2e.terminals import PROGRAM
 from e2e.test_air_gapped_signer import Miner, at_home, newest_payment
 from e2e.test_inbox_air_gapped import typed
 from e2e.tour import free_port
@@ -164,10 +166,12 @@ def test_after_a_restart_the_first_import_says_that_the_trip_must_be_repeated(ow
     at = owner.pays("0.5btc")
     owner.devices.run("home", "stop")
     at.see("node has stopped")
+    owner.devices.run("phone", "stop")  # so no peer confirms the records of home
     owner.signs()
     owner.starts_home()
     [answer] = owner.drive.glob("from-*")
     assert "lost their nonces" in owner.fails("home", "offline", "import", answer)
+    typed(owner.devices, "phone", "run", "--background")
     at = owner.pays("0.5btc", approves=False)
     at.see("(?s)lost their nonces.*Waiting for the answer")
     owner.signs()
@@ -218,6 +222,35 @@ def test_a_plain_payment_its_bump_and_its_cancellation_can_be_carried(owner):
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at)
+
+
+def test_a_script_approves_nothing_by_itself(owner):
+    passphrase = owner.devices.root / "passphrase"
+    passphrase.touch(0o600)
+    passphrase.write_text(PASSPHRASE[1])
+    words = "pay", FRIEND, "0.82btc", *FEE, "--offline", "--out", owner.drive, "--yes", "--json"
+    command, env = [*PROGRAM, *words, "--passphrase-file", passphrase], owner.devices.people["home"].full_env
+    with Popen(command, env=env, stdin=DEVNULL, stdout=PIPE, stderr=PIPE, text=True) as script:
+        try:
+            assert any("assent approve" in line for line in script.stderr) and not list(owner.drive.iterdir())
+            owner.approves_on("home")
+            assert any("Waiting for the answer" in line for line in script.stderr)
+            at_home(owner.safe, "cancel")
+            assert json.load(script.stdout)["error"]["code"] == "payment-withdrawn"
+        finally:
+            script.kill()
+
+
+def test_a_node_without_a_client_can_carry_it(owner):
+    at_home(owner.safe, "pay", FRIEND, "0.83btc", *FEE, "--offline", exit_code=5)
+    owner.approves_on("phone")
+    at = owner.devices.begin(
+        "phone", "offline", "carry", owner.payment()["request_id"], "--out", str(owner.drive)
+    )
+    at.see("Waiting for the answer")
+    owner.signs()
+    assert at.end() == 0, at.screen
+    owner.miner.mines(owner.payment()["attempts"][-1]["txid"])
 
 
 def test_a_request_that_expires_soon_is_pointed_out(owner):

@@ -304,7 +304,8 @@ def export_text(world, view, monkeypatch):
     output = SimpleNamespace(talk=lambda text, *level: lines.append(text), give=lambda *result: None)
     monkeypatch.setattr(exporting, "give", lambda *arguments: {})
     bundle = export_bundle(relay, [SIGNER], view.subject.request_id.hex()[:16], drill=False)
-    exporting.give_bundle(SimpleNamespace(output=output), None, bundle)
+    monkeypatch.setattr(exporting, "trip_warnings", lambda *_: ())
+    exporting.give_bundle(SimpleNamespace(output=output, locate=lambda: None), None, bundle)
     return "\n".join(lines)
 
 
