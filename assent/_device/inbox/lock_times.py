@@ -21,7 +21,7 @@ def with_lock_distance(node: DataDir, matter: Matter) -> Matter:
     from assent._client.wallets import shown_wallet
 
     try:
-        wallet, _ = shown_wallet(node, matter.wallet)
+        wallet, _ = shown_wallet(node, matter.wallet or "")
     except ClusterError:
         return matter
     height, network = matter.locked["height"] or 0, wallet.public.network
