@@ -136,6 +136,7 @@ def test_each_side_takes_one_command_and_one_passphrase(owner):
     owner.signs()
     owner.sees_sent(at)
     assert re.findall(r"Step (\d) of 4", at.screen) == list("1234") and "assent approve" not in at.screen
+    assert "locked until" not in at.screen
     paid = owner.payment()["id"]
     assert owner.pays("2btc", approves=False).end() == 0
     assert owner.payment()["id"] == paid and not list(owner.drive.iterdir())
