@@ -174,9 +174,7 @@ class RoundTrip:
     def _ask_owner(self, node: Node, request: RequestShown) -> None:
         advice = carry_rows(request, request.approvals)[:1]
         shown = with_lock_distance(node.datadir, request)
-        assert isinstance(shown, RequestShown)
         self.call.output.talk(f"request {request.id}")
-        shown = with_lock_distance(node.datadir, shown)
         for text, level in request_rows(shown, people_in(members_if_known(node.datadir))):
             if text not in advice and not (self.is_requester and text.startswith("  number: ")):
                 self.call.output.talk(text, level)
