@@ -17,7 +17,7 @@ MAX_TIERS = 3
 
 
 def passed_over(judgement: Judgement, profile: Profile, facts: Facts) -> list[Reason]:
-    """Return one reason for each tier that approves and comes before the deciding one. They are for display only."""
+    """Return one reason for each earlier tier that approves, or that names no signers. They are for display only."""
     if judgement.outcome not in (Outcome.ASK, Outcome.WAIT) or is_rescue(profile, facts.spend):
         return []
     return list(islice(_reasons(profile, facts, judgement.outcome), MAX_TIERS))
@@ -29,7 +29,7 @@ def _reasons(profile: Profile, facts: Facts, outcome: Outcome) -> Iterator[Reaso
         deciding = matching_tiers(layer, facts).fitting
         if deciding is not None and deciding.then != Action():
             for tier in layer.tiers[: layer.tiers.index(deciding)]:
-                if tier.then == Action():
+                if tier.then == Action() or (deciding.quorum and tier.then.ask and not tier.quorum):
                     yield _reason(
                         why_not(tier, layer, facts), "" if layer is profile else layer.name, outcome
                     )
