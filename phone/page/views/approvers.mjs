@@ -24,8 +24,9 @@ const device = ({ names: all, is_me: isMe, approval }, { owners }) =>
     count: all.length, treasurers: approval.treasurers, budget: round(approval.budget_sats), payments: approval.payments, window: length(approval.window_ms),
   }));
 
-function headline({ owners, treasurers }) {
+function headline({ owners, treasurers, required: all }) {
   if (owners === null) return "";
+  if (all.length === 1 && owners > 1 && !treasurers) return t("table.head.with", { name: all[0], count: owners - 1 });
   if (treasurers) return t(owners ? "table.head.both" : "table.head.treasurers", { count: owners, treasurers });
   return owners ? t("table.head.owners", { count: owners }) : t("table.head.nobody");
 }

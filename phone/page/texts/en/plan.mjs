@@ -37,6 +37,7 @@ export default {
   "table.otherwise": "in all other cases",
   "table.head.nobody": "Nobody has to approve",
   "table.head.owners": { one: "Approval on one device", other: "Approval on {count} devices" },
+  "table.head.with": { one: "Approval on “{name}” and one more device", other: "Approval on “{name}” and {count} more devices" },
   "table.head.treasurers": "{treasurers} of the treasurers",
   "table.head.both": { one: "{treasurers} of the treasurers, and approval on one device", other: "{treasurers} of the treasurers, and approval on {count} devices" },
   "table.me": "This phone",
