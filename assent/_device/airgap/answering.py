@@ -8,6 +8,7 @@ from typing import ClassVar, Literal
 
 from assent._device.airgap.kept_bundles import keep_bundle
 from assent._device.airgap.signer import AirGappedSigner
+from assent._device.joining.approved_plan import accept_approved, forget_approved
 from assent._device.joining.openings import delete_openings
 from assent._device.policies.profile_files import profile_of
 from assent._device.setup_progress import Progress as PairingProgress
@@ -138,6 +139,7 @@ def answer_bundle(
     `owner_for(signer, approved)` must return the object that prompts the owner. `approved` holds the hashes of
     the charters that the owner approved during set-up, and need not be asked about again.
     """
+    accept_approved(datadir, bundle)
     with opened(datadir, "node") as party:
         _enter_roster(party, bundle, progress)
         _follow_links(party, bundle, progress)
@@ -238,4 +240,5 @@ def _finish_pairing(
     if complete:
         delete_progress(datadir, "node")
         delete_openings(datadir)
+        forget_approved(datadir)
     return addresses

@@ -6,12 +6,11 @@ only for the first plan that it receives.
 
 from __future__ import annotations
 
-import os
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._device.joining.openings import StoredOpening, load_opening, store_opening
+from assent._device.joining.openings import Openings, has_opening
 from assent._device.joining.prepare import begin_setup, setup_datadir
 from assent._device.members.codes import compare
 from assent._device.members.entering import Applicant, NewcomerOwner, applicant_at, offered
@@ -66,7 +65,7 @@ def answer_invitation(
     datadir = DataDir.locate(options.root, welcome.network)
     if not datadir.pending_file.exists():
         setup_datadir(options.root, welcome.network)
-    if heard.plan and load_opening(datadir, bundle.meeting) is None:
+    if heard.plan and not has_opening(datadir, bundle.meeting):
         raise already_used()
     report(offered(welcome))
     with begin_setup(datadir, "join", owner):
@@ -83,16 +82,12 @@ def answer_invitation(
 
 def _restored(datadir: DataDir, keys: Keys, bundle: InvitationEnvelope, heard: InviterMessage) -> Newcomer:
     """Return the state machine that has received the first plan of this invitation, and then the bundle."""
-    vault, meeting = Vault(keys.secrets, keys.sealing_key()), bundle.meeting
-    stored = load_opening(datadir, meeting)
-    if stored is None:
-        stored = StoredOpening(meeting, vault.seal(meeting, os.urandom(32), os.urandom(32)))
-    # An inviter that knew the opening could try out plans until two of them gave matching codes.
-    if heard.plan and not stored.heard:
-        stored = replace(stored, heard=bundle.heard)
-    store_opening(datadir, stored)
+    openings, meeting = Openings(datadir, Vault(keys.secrets, keys.sealing_key())), bundle.meeting
+    stored = openings.revealed()
+    if stored is None or stored.meeting != meeting:
+        stored = openings.bind(meeting, bundle.heard if heard.plan else b"")
     own = seat_keys(read_own_part(datadir, read_config(datadir)))
-    opening = vault.unseal(meeting, stored.sealed)
+    opening = openings.value(stored)
     newcomer = Newcomer(heard.welcome, (own,), keys.identity(), meeting, opening, adopt_first)
     newcomer.receive(stored.heard)
     newcomer.receive(bundle.heard)

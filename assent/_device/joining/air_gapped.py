@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
+from assent._device.joining.approved_plan import is_approved, note_approved
 from assent._device.joining.device import Device
 from assent._device.joining.events import InvitedBy, NameInUse, OwnCode, PlanRejected, event_of
 from assent._device.joining.openings import Openings, StoredOpening, participant_file
@@ -227,6 +228,9 @@ class _RoundTrip:
                     return message
                 case Compare() as comparison:
                     compare_codes(pairing, comparison, self._owner)
+                case Accept(plan, _) if pairing.participant.yes not in self._state.yes:
+                    note_approved(self._device.datadir, plan)
+                    pairing.accepted()
                 case Accept(plan, progress):
                     self._device.accept(plan)
                     self._store(progress)
@@ -244,7 +248,9 @@ class _RoundTrip:
         if stored.heard:
             participant.receive(stored.heard)
         participant.yes = b"" if self._progress.agreed is None else self._progress.agreed.yes
-        return Pairing(participant, self._progress, is_revealed=bool(stored.heard))
+        pairing = Pairing(participant, self._progress, is_revealed=bool(stored.heard))
+        participant.kept |= is_approved(self._device.datadir, self._progress)
+        return pairing
 
     def _check_needs_no_clock(self, plan: CheckedPlan) -> None:
         if any(offline(plan.profiles[plan.place])):

@@ -31,7 +31,7 @@ from cluster.protocol.records.table import note
 from cluster.protocol.roster.public_part import PublicPart, read_public_part, write_public_part
 from cluster.signer.judge.profiles import Texts
 
-__all__ = ["Device", "name_beside"]
+__all__ = ["Device", "name_beside", "store_plan"]
 
 
 def name_beside(name: str, role: str) -> str:
@@ -45,6 +45,17 @@ def _check_same_roster(party: Party, read: CheckedPlan) -> None:
         raise StateError(
             f"{party.datadir.path} already has a different roster; set up this device again in a new --datadir"
         )
+
+
+def store_plan(party: Party, read: CheckedPlan) -> None:
+    """Store an approved plan's roster, and a node's policy with it, unless the party has them."""
+    if party.roster is not None:
+        _check_same_roster(party, read)
+        return
+    records = [note(RosterRecord(time.time_ns() // 1_000_000, read.plan.roster))]
+    if party.config.role == "node":
+        records.append(note(first_policy(Texts(read.plan.policies[read.place]), party.datadir.network)))
+    party.append(records)
 
 
 @dataclass(slots=True)
@@ -155,11 +166,4 @@ class Device:
         roles = [role for role in COMPANION_ROLES if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):
             with opened(self.datadir_of(role), role) as party:
-                if party.roster is not None:
-                    _check_same_roster(party, read)
-                    continue
-                records = [note(RosterRecord(time.time_ns() // 1_000_000, read.plan.roster))]
-                if role == "node":
-                    policy = Texts(read.plan.policies[read.place])
-                    records.append(note(first_policy(policy, self.datadir.network)))
-                party.append(records)
+                store_plan(party, read)

@@ -21,9 +21,8 @@ __all__ = [
     "Openings",
     "StoredOpening",
     "delete_openings",
-    "load_opening",
+    "has_opening",
     "participant_file",
-    "store_opening",
 ]
 
 
@@ -44,15 +43,10 @@ def participant_file(datadir: DataDir) -> Path:
     return datadir.path / "joining-seat"
 
 
-def load_opening(datadir: DataDir, meeting: bytes) -> StoredOpening | None:
-    """Return what this device has stored for the pairing or invitation with this id, or None."""
-    stored = _load(participant_file(datadir))
-    return stored if stored is not None and stored.meeting == meeting else None
-
-
-def store_opening(datadir: DataDir, stored: StoredOpening) -> None:
-    """Replace what this device has stored for any pairing or invitation."""
-    write_private(participant_file(datadir), encode(stored))
+def has_opening(datadir: DataDir, meeting: bytes) -> bool:
+    """Return True if this device has an opening for the invitation with this id."""
+    openings = map(_load, (participant_file(datadir), _next_file(datadir)))
+    return any(stored is not None and stored.meeting == meeting for stored in openings)
 
 
 def delete_openings(datadir: DataDir) -> None:
@@ -62,7 +56,7 @@ def delete_openings(datadir: DataDir) -> None:
 
 
 class Openings:
-    """A signer's revealed opening, if any, and the unrevealed one that it commits to in any other pairing.
+    """A signer's revealed opening, if any, and the unrevealed one that it commits to for anybody else.
 
     The first stays until a plan for the second arrives, so an old or foreign bundle cannot end a pairing.
     """
@@ -92,6 +86,7 @@ class Openings:
         """Bind the unrevealed opening to the plan in the server's reply `heard`. Call this before revealing it.
 
         A server that knew the opening could otherwise try out plans until two of them gave matching codes.
+        With an empty `heard`, it only gets the id `meeting`, and stays unrevealed.
         """
         stored = self._sealed(meeting, self.value(self.unrevealed()), heard)
         write_private(self._unrevealed_file(), encode(stored))

@@ -10,7 +10,9 @@ from msgspec.structs import replace
 
 from assent._device.airgap.answering import answer_bundle
 from assent._device.joining.air_gapped import answer_pairing
+from assent._device.joining.approved_plan import is_approved
 from assent._device.joining.steps import Step, step_of
+from assent._device.setup_progress import Progress, load_progress
 from assent.cli.call import Call
 from assent.cli.drive.folder import Folder
 from assent.cli.drive.step_lines import back_line
@@ -195,5 +197,7 @@ def _plan_in(bundle: ServerEnvelope | InvitationEnvelope) -> bytes:
 
 
 def _has_joined(datadir: DataDir) -> bool:
+    if is_approved(datadir, load_progress(datadir, "node", Progress)):
+        return True
     with opened(datadir, "node") as party:
         return party.roster is not None or datadir.pending_file.exists()

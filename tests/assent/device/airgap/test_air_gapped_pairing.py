@@ -1,22 +1,36 @@
 """An air-gapped signer pairs in three round trips, opens for one plan, and loses nothing to a wrong bundle."""
 
+import dataclasses
 import os
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
-from worlds.pairings import READY, fresh_invitation, meet, raises_code, seat, table
+from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, seat, table
 
+from assent._device.airgap.answering import answer_bundle
+from assent._device.airgap.entering import answer_invitation
 from assent._device.joining import relay
 from assent._device.joining.air_gapped import AnotherPairing, AnsweredBefore, EarlyCode, answer_pairing
-from cluster.errors import Misbehaviour, UsageError
-from cluster.features.airgap.device.envelope import ServerEnvelope
+from assent._device.members.new_device import EnterOptions
+from cluster.errors import Misbehaviour, StateError, UsageError
+from cluster.features.airgap.device.attend import RunOptions
+from cluster.features.airgap.device.envelope import InvitationEnvelope, ServerEnvelope
+from cluster.features.pairing.protocol.admission.messages import NodeInviterMessage, NodeWelcome, Seat
 from cluster.features.pairing.protocol.keygen import PATIENCE_MS, Keygen, NodeView, Wait
 from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.codec import decode, encode, seal_message
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
+from cluster.protocol.messages.offline import Bundle
+
+
+def unlock(datadir):
+    return b"passphrase", unseal_seed(datadir, b"passphrase")
 
 
 class SetUp:
@@ -26,6 +40,9 @@ class SetUp:
         invitation, wish = fresh_invitation(), RequestedWallet("solo", "savings", 2, ("offline",))
         self.online = self.home, self.phone = seat(invitation, "home"), seat(invitation, "phone")
         self.root, self.server, self.said, self.events = root, table(invitation, self.home), b"", []
+        self.coordinator = party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711")
+        beside = self.coordinator.part, self.server.wanted.beside[1]
+        self.server.wanted = dataclasses.replace(self.server.wanted, beside=beside)
         self.server.make = lambda parts, commitments, _: make_plan(
             wish,
             parts,
@@ -48,7 +65,7 @@ class SetUp:
             device_name=lambda suggestion: suggestion,
             new_passphrase=lambda: b"passphrase",
             record_seed_phrase=lambda name, words: None,
-            unlock=lambda datadir: (b"passphrase", unseal_seed(datadir, b"passphrase")),
+            unlock=unlock,
             review_plan=lambda review: True,
             confirmation_code=lambda name, is_retry: " ".join(self.phone.own),
         )
@@ -59,6 +76,23 @@ class SetUp:
             self.said = self.reads(self.bundle()).message
         self.bundle()
         return read_device_message(self.said)[0]
+
+    def all_approve(self):
+        """Make three trips, without delivering the last answer."""
+        self.trips(2)
+        for device in self.online:
+            device.agree()
+        assert read_device_message(self.reads(self.bundle()).message)[0].kept
+
+    def reads_coordinators_bundle(self):
+        ids = self.home.read.roster.cluster_id, NO_ID, NO_ID, NO_ID
+        parties = self.coordinator.part.identity, read_device_message(self.said)[1].identity
+        header = Header(PROTOCOL_VERSION, Kind.BUNDLE, *ids, *parties, bytes(16), 1, 2_000)
+        bundle = seal_message(header, Bundle(1_000, (), ()), self.coordinator.identity)
+        datadir = DataDir.locate(self.root, "regtest")
+        answer_bundle(
+            datadir, lambda at: unlock(at)[1], bundle, RunOptions(), lambda *_: Mock(), self.events.append
+        )
 
 
 @pytest.fixture
@@ -122,6 +156,42 @@ def test_a_new_set_up_gets_a_new_opening_and_no_earlier_approval(set_up):
     with raises_code(UsageError, "other-pairing"):
         set_up.reads(set_up.bundle())
     assert again.trips(1).yes
+
+
+def test_a_set_up_that_ends_before_the_last_approval_arrives_leaves_the_signer_free(set_up):
+    set_up.all_approve()
+    again = SetUp(set_up.root)
+    again.all_approve()
+    with raises_code(UsageError, "invalid-bundle"):
+        set_up.reads_coordinators_bundle()
+    again.reads_coordinators_bundle()
+    with raises_code(UsageError, "already-paired"):
+        SetUp(set_up.root).trips(1)
+
+
+def test_no_bundle_makes_it_enter_a_roster_without_every_approval(set_up):
+    set_up.all_approve()
+    again = SetUp(set_up.root)
+    assert not again.trips(3).kept
+    with raises_code(StateError, "no-roster"):
+        again.reads_coordinators_bundle()
+
+
+def test_an_old_or_foreign_bundle_does_not_undo_the_approvals(set_up):
+    first = set_up.bundle()
+    set_up.all_approve()
+    SetUp(set_up.root).trips(1)
+    assert read_device_message(set_up.reads(first).message)[0].kept
+    set_up.reads_coordinators_bundle()
+
+
+@pytest.mark.parametrize("trips", [1, 2])
+def test_an_invitation_to_another_wallet_does_not_end_the_pairing(set_up, trips):
+    set_up.trips(trips)
+    welcome = NodeWelcome("regtest", "home", (Seat("node", "offline", ("offline",)),), bytes(32))
+    bundle = InvitationEnvelope(os.urandom(32), encode(NodeInviterMessage(welcome)))
+    answer_invitation(bundle, EnterOptions(set_up.root), SimpleNamespace(unlock=unlock), set_up.events.append)
+    assert set_up.trips(3 - trips).yes
 
 
 def test_the_answer_of_another_attempt_does_not_reach_the_server(set_up, tmp_path, monkeypatch):
