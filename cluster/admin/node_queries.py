@@ -21,7 +21,6 @@ from cluster.admin.pending import (
     PendingMatters,
     RequestShown,
     WalletProposed,
-    is_blocked,
 )
 from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
 from cluster.admin.request_fields import Json
@@ -189,10 +188,9 @@ class NodeQueries:
         )
 
     def pending(self, now: Now) -> list[Matter]:
-        """Summarize everything that waits for the owner, but no request that a required node has refused."""
+        """Summarize everything that waits for the owner."""
         questions, policy_ms = self._node.questions(now), self._judge.budget_time(now)
-        matters = (self.matter(question.subject, policy_ms, question.lines, now) for question in questions)
-        return [it for it in matters if not (isinstance(it, RequestShown) and is_blocked(it.approvals))]
+        return [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
         listed = self._node.signing.tickets.listed(now.wall_ms)

@@ -74,7 +74,7 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     earlier += _open_alike(subject.spend, waiting, wall_ms)
     codes = {name: verdict.codes for name, verdict in ticket.votes.verdicts(wall_ms).items()}
     codes[node.roster.name_of(node.me)] = ticket.judgement.reports
-    screen = _Screen(subject.spend, node.roster, node.me, codes, wall_ms, _is_personal(node, subject))
+    screen = _screen_at(node, subject, codes, wall_ms)
     stored = {record.party for record in known.refused.of_request(ticket.request_id)}
     others = (entry for entry in node.roster.nodes if entry.identity != node.me)
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
@@ -85,8 +85,11 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     ]
 
 
-def _is_personal(node: Node, subject: Subject) -> bool:
-    return has_one_owner(node.judge.profiles.profile_for(subject.wallet.wallet_id), node.roster)
+def _screen_at(node: Node, subject: Subject, codes: Mapping[str, Iterable[str]], wall_ms: int) -> _Screen:
+    roster, judge = node.roster, node.judge
+    is_personal = has_one_owner(judge.profiles.profile_for(subject.wallet.wallet_id), roster)
+    suspended = tuple(entry.name for entry in roster.nodes if entry.identity in judge.suspensions.keys)
+    return _Screen(subject.spend, roster, node.me, codes, wall_ms, is_personal, suspended)
 
 
 def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
@@ -96,7 +99,7 @@ def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tup
         return ()
     reports = judge.judge(draft, Replies(refusals=refused.concerning(draft)), now).reports
     codes = {node.roster.name_of(node.me): reports}
-    screen = _Screen(draft.spend, node.roster, node.me, codes, now.wall_ms, _is_personal(node, draft))
+    screen = _screen_at(node, draft, codes, now.wall_ms)
     return tuple(screen.refusals(known))
 
 
@@ -149,8 +152,11 @@ class _Screen:
     codes: Mapping[str, Iterable[str]]
     wall_ms: int
     has_one_owner: bool = False
+    suspended: tuple[str, ...] = ()
 
     def elsewhere(self, device: str, what: str) -> str:
+        if device in self.suspended:
+            return f"REFUSED ELSEWHERE: {device}, which is suspended here, refused {what}"
         if self.has_one_owner:
             return f"REFUSED ELSEWHERE: you refused {what} on {device}"
         return f"REFUSED ELSEWHERE: the owner of {device} refused {what}"

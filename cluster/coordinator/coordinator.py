@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 
-from cluster.coordinator.activity import ActivityHandler
+from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
@@ -328,6 +328,7 @@ class Coordinator:
             raise BadMessage(
                 "letter-version", "the message has a tail, which a peer of release 13 would refuse"
             )
+        was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()
@@ -337,6 +338,7 @@ class Coordinator:
             self.refusals.show_to(sender)
             self._freezes.greeted(sender, turn)
             self.running_freezes.greeted(sender)
+        if (started or was_away) and role == "node":
             self.policies.greeted(sender, turn)
         self.presence.receive_clock(opened, turn.now.wall_ms)
         self._closing.observe(opened)

@@ -31,7 +31,7 @@ from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
-from cluster.protocol.records.log import Body
+from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import Terms, terms_of
 from cluster.protocol.roster.roster import Roster
 
@@ -74,6 +74,7 @@ class PolicyForwarder:
         self._mailbox = mailbox
         self._vetoes: dict[tuple[bytes, bytes, bytes], Message] = {}
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
+        self._late_at_ms: dict[bytes, list[int]] = {}
         self._outcomes = Outcomes()
 
     def apply(self, entry: Body) -> None:
@@ -140,10 +141,9 @@ class PolicyForwarder:
             self._relay(message, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """Send a node that has just started the vetoes of its changes, and the other nodes' changes and their ends."""
-        for announced in self._announced.get(node, ()):
-            self._relay_vetoes(announced.terms, turn)
-        for message in dict.fromkeys(self._news(node, turn.now.wall_ms, OUTCOME_KEPT_MS)):
+        """Send a node that starts or returns the vetoes of its changes, and the other nodes' changes and their ends."""
+        vetoes = (veto for (target, _, _), veto in self._vetoes.items() if target == node)
+        for message in dict.fromkeys((*vetoes, *self._news(node, turn.now.wall_ms, OUTCOME_KEPT_MS))):
             self._relay(message, node, turn)
 
     def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
@@ -257,17 +257,30 @@ class PolicyForwarder:
         body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
         announced = self._find(body.change_id)
-        if announced is None or announced.terms.node != body.node:
+        if announced is not None and announced.terms.node != body.node:
             return
         is_person = self._roster.person(sender) is not None
-        if is_person:
+        if is_person and announced is not None:
             self._mailbox.put(message, body.change_id)
-        is_stored = body.node in self._offline if is_person else announced.written_at_ms is not None
         kept = [change for node, change, who in self._vetoes if (node, who) == (body.node, sender)]
-        waits = is_stored and announced.ended is None and not body.yes
-        if waits and body.change_id not in kept and len(kept) < MAX_VETOES:
+        ended = self._outcomes.find(body.node, body.change_id) if announced is None else announced.ended
+        if body.yes or ended is not None or body.change_id in kept or len(kept) >= MAX_VETOES:
+            return
+        if is_person:
+            is_stored = announced is not None and body.node in self._offline
+        elif announced is None or announced.written_at_ms is None:  # a change outlasts its announcement
+            is_stored = len(kept) < MAX_ANNOUNCED and self._admit_late(sender, turn.now.wall_ms)
+        else:
+            is_stored = True
+        if is_stored:
             veto = ConsentRecord(turn.now.wall_ms, body.change_id, sender, yes=False, letter=message.signed)
-            turn.store(veto, announced.terms.wallet_id)
+            turn.store(veto, NO_WALLET if announced is None else announced.terms.wallet_id)
+
+    def _admit_late(self, sender: bytes, wall_ms: int) -> bool:
+        """Count a node's veto of a change that is not stored here. Return False beyond its daily limit."""
+        today = [at_ms for at_ms in self._late_at_ms.get(sender, ()) if at_ms > wall_ms - _DAY_MS]
+        self._late_at_ms[sender] = [*today, wall_ms][:MAX_A_DAY]
+        return len(today) < MAX_A_DAY
 
     def _received(self, message: Message) -> list[bytes]:
         """Note that a node received an approver's consent to a policy change. Return that approver, to be notified."""

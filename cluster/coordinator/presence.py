@@ -152,6 +152,11 @@ class Presence:
         """Return True if the peer is online and its versions match ours."""
         return self.online(who, now_ms) and not self.mismatched(who)
 
+    def silent_ms(self, who: bytes, now_ms: int) -> int:
+        """Return the time since the peer's last message, or 0 if it has sent none."""
+        seen = self._seen.get(who)
+        return 0 if seen is None else now_ms - seen.heard_at_ms
+
     def online(self, who: bytes, now_ms: int) -> bool:
         """Return True if the peer sent a message within SILENT_AFTER_MS."""
         seen = self._seen.get(who)

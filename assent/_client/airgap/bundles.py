@@ -201,7 +201,7 @@ def import_answer(
     ):
         reply = BundleReply(Outcome.NONCES_LOST)
     if reply.outcome is not Outcome.TAKEN:
-        raise bundle_error(reply, relay.roster, is_import=True)
+        raise _import_error(reply, relay, header.request_id)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
         return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, messages))
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
@@ -302,6 +302,14 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
 
 def _has_nonces(report: Message) -> bool:
     return isinstance(report.body, Reserved) and report.body.entry is not None
+
+
+def _import_error(reply: BundleReply, relay: Relay, request_id: bytes) -> ClusterError:
+    error = bundle_error(reply, relay.roster, is_import=True)
+    if reply.outcome is not Outcome.REFUSED:
+        return error
+    cancel = f"`assent cancel {request_id.hex()[:16]}`"
+    return Refused(f"{error}; if the payment still waits, {cancel} ends it and frees its coins")
 
 
 def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:

@@ -88,7 +88,7 @@ class Cooldown(Struct, frozen=True):
         name = f"the looser policy {self.id[:16]} of {signer}"
         counts = ", ".join(f"{node} has counted {elapsed(ms)}" for node, ms in self.counted_ms.items())
         if self.state == "cancelled":
-            yield f"this bundle brings a cancellation of {name}, which ends it unless its sender is suspended there"
+            yield f"this bundle brings a cancellation of {name}, which ends it"
         elif self.state == "unknown":
             yield f"{name} waits ({counts}); an export on a node says whether its cooldown is over"
         elif self.state == "running":

@@ -35,7 +35,11 @@ class NodeInbox:
 
 def inbox_at_node(node: Node) -> NodeInbox:
     """Return everything that the owner of a running node can answer."""
-    pending = [with_lock_distance(node.datadir, with_fingerprint(matter)) for matter in node.pending()]
+    pending = [
+        with_lock_distance(node.datadir, with_fingerprint(matter))
+        for matter in node.pending()
+        if not (isinstance(matter, RequestShown) and is_blocked(matter.approvals))
+    ]
     members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]

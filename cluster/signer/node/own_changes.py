@@ -317,8 +317,7 @@ class Changes:
             raise BadMessage("change-wallet", "the change belongs to another wallet")
         if not consent.yes and wallet_id != NO_ID and not self._roster.counts_in(sender, wallet_id):
             return  # a member of other wallets only must not cancel a change of this one's policy
-        if not consent.yes and sender in self._judge.suspensions.keys and self._roster.node(sender):
-            return  # a thief who silences a node in this way also loses it as a co-signer
+        # A suspended member still cancels, or a thief at this node would suspend the others first.
         rule = self.standing(pending, 0).rule
         if not may_send(rule, self._roster, consent.who, consent.yes):
             raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")

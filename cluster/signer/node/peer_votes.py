@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, open_inner
-from cluster.protocol.messages.kinds import Decision, Kind, Verdict
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Verdict
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
@@ -89,7 +89,11 @@ class PeerVotes:
         # By the verdict's own date, a replay of an earlier one takes nothing back.
         at_ms = max(0, verdict.expires_at_ms - VERDICT_LIFE_MS)
         said = Said(node, yes, at_ms, self.judge.budget_time(turn.now))
-        return self.tickets.precedents.note_reply(subject, said, turn)
+        record = self.tickets.precedents.refused.record_for(subject, said, turn.now.wall_ms)
+        if record is None or record.psbt_id == NO_ID:
+            return False  # a node could backdate any number of refusals of every payee, and they bind nobody
+        turn.store(record, subject.wallet.wallet_id)
+        return True
 
     def _apply(self, entry: ActivityEntry, subject: Subject, turn: Turn, *, is_news: bool) -> None:
         profile = self.judge.profiles.profile_for(subject.wallet.wallet_id)

@@ -443,7 +443,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def _contest(self, entry: Body, wallet_id: bytes) -> None:
         """Mark the owner's approval if this record says that another node's owner has refused its spend."""
-        if not isinstance(entry, RefusalRecord):
+        if not isinstance(entry, RefusalRecord) or entry.party in self._judge.suspensions.keys:
             return
         reply = self.answers.get(entry.spend_id)
         if reply and entry.payments and self._wallets[wallet_id].charter.participant(entry.party) is not None:

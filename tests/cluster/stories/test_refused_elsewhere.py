@@ -7,16 +7,20 @@ from worlds.air_gapped import DAY_MS, SafeWorld, forged, needing
 from worlds.couples import HOUR_MS, CoupleWorld
 from worlds.started import RESCUE
 
+from assent._client.airgap.bundles import import_answer
+from assent._client.airgap.relay import Relay
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.admin.request_shown import request_shown
 from cluster.coordinator.refusals import MAX_STORED
+from cluster.errors import Refused
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.protocol.bundles import read_bundle
 from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_warnings
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.offline import Outcome
+from cluster.signer.node.owner_commands import Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 LARGER, LARGEST = 5_000_000, 3_000_000_000
@@ -75,6 +79,11 @@ class Three(CoupleWorld):
         self.perform(
             name, node.visited(lambda turn: node.signing.receive_votes(entry, turn), self.now, self.entropy())
         )
+
+
+class Strict(Three):
+    def adopt(self, name, policy):
+        SafeWorld.adopt(self, name, needing("role2").replace("then: approve", "then: ask"))
 
 
 @pytest.fixture
@@ -165,11 +174,15 @@ def test_unlocking_the_phone_does_not_send_what_it_approved_before_the_refusal(w
     assert world.is_paid(view)
 
 
-@pytest.mark.parametrize("stolen", ["phone", "safe"])
-def test_a_stolen_devices_refusal_does_not_stop_the_rescue(world, stolen):
+def rescue(world):
     coins = [Coin(OutPoint(b"r" * 32, 0), LARGEST + 500, WalletPath(0, 0))]
     sweep = [Payment(address_to_script(RESCUE, Network.REGTEST), LARGEST)]
-    view = world.asks(build_psbt(world.wallet.public, coins=coins, payments=sweep, fee_sats=500))
+    return world.asks(build_psbt(world.wallet.public, coins=coins, payments=sweep, fee_sats=500))
+
+
+@pytest.mark.parametrize("stolen", ["phone", "safe"])
+def test_a_stolen_devices_refusal_does_not_stop_the_rescue(world, stolen):
+    view = rescue(world)
     assert not world.shown(view, "home").may_cancel
     world.approve(view, "home")
     if stolen == "phone":
@@ -231,13 +244,66 @@ def test_the_signer_knows_whether_the_others_can_sign_without_it(world, sats, ph
     assert others_can_sign(view.subject, votes, world.roster, world.key("safe")) is can
 
 
-def test_no_screen_is_asked_about_a_payment_that_a_required_node_refused():
-    world = CoupleWorld()
-    for name in world.node_names:
-        SafeWorld.adopt(world, name, needing("role2").replace("then: approve", "then: ask"))
-    world.later(1_000)
-    view, node = world.asks(), world.node("node0")
-    queries = NodeQueries(node, b"", node.judge, list)
-    assert queries.pending(world.now)
-    world.reject(view, "node2")
-    assert not queries.pending(world.now)
+def test_a_payment_that_a_required_node_refused_can_still_be_answered():
+    """The app answers only what is pending, and the signer gets no new bundle without that approval."""
+    world = Strict()
+    view, phone = world.asks(), world.node("phone")
+    world.approve(view, "phone")
+    world.signer_says(view, yes=False)
+    [request] = NodeQueries(phone, b"", phone.judge, list).pending(world.now)
+    assert request.approvals.still.is_blocked
+    world.approve(view, "phone")
+    assert world.signer_says(view, yes=True) is Outcome.FINAL
+
+
+def test_a_suspended_devices_refusal_is_not_called_the_owners(world):
+    world.answer("home", Suspend(world.key("phone")))
+    view = world.pays(LARGER)
+    world.reject(view, "phone")
+    assert world.refusals(view, "home") == ["phone, which is suspended here, refused this payment"]
+
+
+@pytest.mark.parametrize("is_rescue", [False, True])
+def test_a_thiefs_refusal_does_not_undo_the_phones_approval(world, is_rescue):
+    if not is_rescue:
+        world.answer("phone", Suspend(world.key("home")))
+    view = rescue(world) if is_rescue else world.pays(LARGER)
+    world.approve(view, "phone")
+    bundle = world.export(view, "safe")
+    world.reject(view, "home")
+    assert world.hand_in(world.visit(bundle)).outcome is Outcome.FINAL
+
+
+def test_the_import_of_a_refusal_says_how_to_free_the_coins(world):
+    view, world.keepers["safe"].yes = world.approved_at_home(LARGER), False
+    answer = unwrap(world.visit(world.export(view, "safe"))).answer
+    relay = Relay(None, world.board_on_disk("home"), world.errand, lambda: [world.wallet])
+    with pytest.raises(Refused, match=f"`assent cancel {view.subject.request_id.hex()[:16]}`"):
+        import_answer(relay, answer, lambda event: None)
+
+
+def test_backdated_refusals_cannot_fill_a_nodes_disk(world, monkeypatch):
+    monkeypatch.setattr("cluster.signer.node.refused_payees.MAX_REFUSALS", 1)
+    world.reject(world.pays(LARGER), "home")
+    world.switch_off("phone")
+    view = world.pays(LARGER, coin=2)
+    world.reject(view, "home")
+    job = world.coordinator.signing.jobs.whole[view.subject.request_id]
+    world.stop("coord")
+    world.reopen("phone")
+    for day in range(30, 0, -1):
+        dated = forged(
+            world, job.verdicts[world.key("home")][1], expires_at_ms=world.now.wall_ms - day * DAY_MS
+        )
+        world.show("phone", ActivityEntry(job.request_id, job.request, (dated,), (), None))
+    assert sum(record.kind == "refusal" for record in world.seats["phone"].disk) == 1
+
+
+def test_restarting_the_device_that_refused_takes_nothing_back(world):
+    view = world.pays(LARGER)
+    world.reject(view, "phone")
+    world.switch_off("home")
+    world.reopen("coord", "phone")
+    world.switch_off("phone")
+    world.reopen("home")
+    assert world.refusals(view, "home") == ["you refused this payment on phone"]

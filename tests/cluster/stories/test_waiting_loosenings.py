@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from itertools import permutations
 
 import pytest
@@ -16,11 +17,14 @@ from assent._device.inbox.at_node import is_open
 from assent.cli.policy.shown import change_shown
 from cluster.admin.policies import changes_shown, find_changes
 from cluster.coordinator.awaited import awaited
+from cluster.coordinator.policies import MAX_A_DAY
 from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.device.members import without_bundle
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.kinds import Kind, PolicyConsent, PolicyRelay
+from cluster.protocol.messages.kinds import Kind, PolicyConsent, PolicyEnded, PolicyRelay
+from cluster.protocol.records.changes import ConsentRecord
+from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Answer, PolicyProposed, Suspend
 
 DEVICES = ("home", "phone", SPARE)
@@ -175,13 +179,71 @@ def test_a_huge_change_does_not_enlarge_a_payment_s_bundle():
     assert len(unwrap(world.export(world.request_everything(), SPARE)).bundle.letter) < 20_000
 
 
-@pytest.mark.parametrize(("proposer", "stolen"), PAIRS)
-def test_a_suspended_device_cancels_nothing(proposer, stolen):
+@pytest.mark.parametrize(("stolen", "reader"), PAIRS)
+def test_a_thief_cannot_silence_a_cancellation_by_suspending_its_device(stolen, reader):
     world = Owned()
-    world.use(proposer, Suspend(world.key(stolen)))
+    world.use(stolen, Suspend(world.key(reader)))
+    change = world.loosen(stolen)
+    world.use(reader, Answer(change, False))
+    assert not world.use(stolen).policies.own.find(change)
+
+
+def test_a_suspended_partner_takes_a_consent_back():
+    world = BereftWorld("couple")
+    change = propose(world, "ann")
+    world.answer("bob", Answer(change, True))
+    world.settle()
+    world.suspend("bob", "ann")
+    world.answer("bob", Answer(change, False))
+    world.settle()
+    assert not world.node("ann").policies.own.find(change)
+
+
+@contextmanager
+def in_the_background(world):
+    """Disconnect the open app for the block. It comes back without a restart."""
+    seat = world.seats["phone"]
+    machine, seat.machine = seat.machine, None
+    world.settle(20_000)
+    yield
+    seat.machine = machine
+    world.settle(6_000)
+
+
+def test_an_app_that_was_only_in_the_background_learns_of_changes_and_cancellations():
+    world = Owned()
+    own = world.loosen("phone")
+    world.open_app()
+    with in_the_background(world):
+        change = world.loosen(SPARE)
+        world.use(SPARE, Answer(own, False))
+    policies = world.node("phone").policies
+    assert (change in policies.heard.heard, own in policies.own.ended) == (True, True)
+
+
+@pytest.mark.parametrize(("proposer", "reader"), [("phone", SPARE), (SPARE, "phone")])
+def test_a_cancellation_counts_after_the_announcement_has_expired(proposer, reader):
+    world = Owned()
     change = world.loosen(proposer)
-    world.use(stolen, Answer(change, False))
-    assert world.use(proposer).policies.own.find(change)
+    world.use(reader)
+    world.wait(8 * DAY_MS)
+    world.restart_coordinator()
+    world.use(reader, Answer(change, False))
+    world.restart_coordinator()
+    assert [end.code for end in world.use(proposer).policies.own.ended.values()] == ["cancelled"]
+
+
+def test_cancellations_of_unknown_changes_cannot_fill_the_coordinators_disk():
+    world = Owned()
+    thief = world.seats["home"].identity
+    for _ in range(3 * MAX_A_DAY):
+        change = world.entropy()
+        for kind, body in (
+            (Kind.POLICY_CONSENT, PolicyConsent(thief.public, change, False)),
+            (Kind.POLICY_ENDED, PolicyEnded(change, "cancelled", thief.public)),
+        ):
+            ChangingWorld.hand_over(world, "coord", thief, ChangingWorld.letter(world, thief, kind, body))
+    assert sum(isinstance(read(record), ConsentRecord) for record in world.seats["coord"].disk) == MAX_A_DAY
 
 
 def obstructed(stolen):

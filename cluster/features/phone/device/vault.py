@@ -22,6 +22,7 @@ from cluster.signer.node.vault import Vault
 from policy.budget.book import Book
 from policy.judging import tags
 from policy.judging.facts import AgeFacts, ChainFacts, ChainUnknown
+from policy.judging.rescuing import is_rescue
 
 __all__ = ["NO_FILTERS", "AskingJudge", "LentVault", "locked"]
 
@@ -96,11 +97,16 @@ class AskingJudge(PolicyJudge):
         counted = (wait.age_ms for wait in replies.peers.waits if not wait.is_reported)
         return replace(super()._age(replies, now), age_ms=min(counted, default=own_ms), is_reported=True)
 
+    def _is_rescue(self, subject: Subject) -> bool:
+        """Return True for a rescue, whose approval a stolen device must not undo by refusing."""
+        profile = self.profiles.profile_for(subject.wallet.wallet_id)
+        return profile is not None and is_rescue(profile, subject.spend)
+
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""
         judgement = super().judge(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
-        is_contested = words.owner is not None and words.owner.is_contested
+        is_contested = words.owner is not None and words.owner.is_contested and not self._is_rescue(subject)
         if not judgement.approves or (is_approved and self.vault.is_open and not is_contested):
             return judgement
         question = "the policy allows this without approval, but a phone always asks you"

@@ -191,10 +191,10 @@ def test_a_node_that_announces_without_end_fills_neither_disk_nor_memory() -> No
     assert world.complaints("node1") == ["change-crowded"]
     world.advance(2 * DAY_MS)
     forged(world, node0, replace(true, nonce=b"\xff" * 32))
-    assert world.heard("node1").change.nonce == b"\xff" * 32
+    assert b"\xff" * 32 in {it.change.nonce for it in world.node("node1").policies.heard.heard.values()}
     assert len(world.node("node1").policies.heard.heard) == MAX_PEER_CHANGES
     world.restart("node1")
-    assert world.heard("node1").change.nonce == b"\xff" * 32
+    assert b"\xff" * 32 in {it.change.nonce for it in world.node("node1").policies.heard.heard.values()}
 
 
 def test_announcements_that_cannot_be_read_are_tried_once_each_and_count_too() -> None:
