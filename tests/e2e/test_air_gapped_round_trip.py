@@ -131,6 +131,19 @@ def test_it_ends_if_the_online_devices_sign_meanwhile(owner):
     assert not list(owner.drive.iterdir())
 
 
+def test_a_refusal_on_the_drive_is_read_before_the_owner_is_asked(owner):
+    at_home(owner.safe, "pay", FRIEND, "0.02btc", *FEE, "--offline", "--wait", "0s", exit_code=5)
+    owner.approves_on("phone")
+    request = owner.payment()["request_id"]
+    assert owner.devices.run("phone", "offline", "export", request, "--out", str(owner.drive)).returncode == 0
+    refusing = owner.safe.gives("sign", str(owner.drive))
+    refusing.answer("The amount: ", "no")
+    assert refusing.end() == 4
+    at = owner.runs("offline", "carry", request, "--out", str(owner.drive))
+    assert at.see("Type yes: |did not sign")[0] == "did not sign" and at.end() == 4, at.screen
+    at_home(owner.safe, "cancel", request)
+
+
 def test_each_side_takes_one_command_and_one_passphrase(owner):
     at = owner.pays("2btc")
     owner.signs()

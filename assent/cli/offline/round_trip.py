@@ -34,6 +34,9 @@ from cluster.admin.pending import RequestShown
 from cluster.errors import ClusterError, NonceError, Refused, StateError, UsageError, Waiting, one_line
 from cluster.features.airgap.device.envelope import AnswerEnvelope, Content
 from cluster.process.lending import stored_token
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.offline import BundleAnswer
 from cluster.protocol.requests.subject import request_number
 
 __all__ = ["RequestOver", "RoundTrip"]
@@ -76,6 +79,7 @@ class RoundTrip:
         folder, pattern = Folder(self.path, self.call.output.talk), "from-*.bundle"
         self._await_votes()
         self._check()
+        Folder(self.path, lambda *_: None).poll(pattern, self._import_refusal)
         self._step(1, "approve the payment on this device")
         self._approve()
         result = folder.poll(pattern, self._import)
@@ -217,6 +221,14 @@ class RoundTrip:
                 raise
             time.sleep(_EXPORT_EVERY_S)
             self._check()
+
+    def _import_refusal(self, content: Content) -> None:
+        """Import the signer's `no` before the owner is asked, whose approval may complete an online quorum."""
+        if isinstance(content, AnswerEnvelope) and answered_request(content.answer) == self.request_id:
+            answer = open_inner(content.answer, Kind.BUNDLE_ANSWER).body
+            if isinstance(answer, BundleAnswer) and not answer.signed:
+                with suppress(NonceError, Waiting):  # `_import` reports these
+                    import_answer(self.relay, content.answer, self.call.output.report)
 
     def _import(self, content: Content) -> SignedByOffline | ClusterError | None:
         """Import this request's answer. Return the error if the trip may have to be repeated with a new bundle."""
