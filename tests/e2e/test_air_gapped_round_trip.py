@@ -125,7 +125,7 @@ def owner(tmp_path_factory):
 def test_it_ends_if_the_online_devices_sign_meanwhile(owner):
     at = owner.pays("0.01btc")
     listed = owner.devices.run("home", "pending").stderr
-    assert "the air-gapped signer offline must sign" in listed and "owner of phone" not in listed
+    assert "offline must sign, unless an online device approves" in listed and "owner of phone" not in listed
     owner.approves_on("phone")
     owner.sees_sent(at)
     assert not list(owner.drive.iterdir())

@@ -13,6 +13,8 @@ from itertools import combinations, islice
 from math import comb
 from typing import Literal
 
+from msgspec import structs
+
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.tails import AirGap
@@ -114,6 +116,8 @@ def fewest_acts(
     best = min(ways, key=lambda way: way.cost)
     equal = [way for way in ways if way.cost == best.cost and way.people == best.people]
     acts = (*best.people, *_node_acts(equal, [node.name for node in nodes]))
+    if not all(way.nodes["carry"] for way in ways):
+        acts = tuple(structs.replace(act, is_optional=act.kind == "carry") for act in acts)
     return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)))
 
 

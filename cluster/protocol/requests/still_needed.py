@@ -17,7 +17,7 @@ class Act(Struct, frozen=True, omit_defaults=True):
 
     People `approve`. Of a node, the `owner` approves, or it must `connect` or `answer`; it is `unknown` if it does not
     say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
-    To an air-gapped signer, somebody must `carry` the request.
+    To an air-gapped signer, somebody must `carry` the request; that `is_optional` if online nodes could sign instead.
     If every quorum needs a node that has refused, its owner must `reconsider`, or its policy has `refused`.
     """
 
@@ -27,6 +27,7 @@ class Act(Struct, frozen=True, omit_defaults=True):
     role: str = ""
     have: int = 0
     need: int = 0
+    is_optional: bool = False
 
 
 class StillNeeded(Struct, frozen=True):
@@ -72,7 +73,8 @@ def sentence(act: Act) -> str:
     if act.kind == "unknown":
         return f"it is unknown what {who} wait{'s' * (act.count == 1)} for"
     if act.kind == "carry":
-        return f"the air-gapped signer{'s' * (act.count > 1)} {who} must sign"
+        instead = ", unless an online device approves instead" * act.is_optional
+        return f"the air-gapped signer{'s' * (act.count > 1)} {who} must sign{instead}"
     if act.kind == "connect":
         return f"{who} must take part, but cannot be reached"
     if not act.need:

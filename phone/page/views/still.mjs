@@ -25,7 +25,8 @@ function ofPeople({ count, names: all, role = "", have = 0, need = 0 }) {
   return t(all.length < count ? "still.too-few" : "still.people", { tally, who });
 }
 
-const ofDevices = ({ kind, count, names: all }) => t(`still.${kind}`, { count, who: choice(count, all.map(quoted)) });
+const ofDevices = ({ kind, count, names: all, is_optional: isOptional }) =>
+  t(isOptional ? "still.carry.optional" : `still.${kind}`, { count, who: choice(count, all.map(quoted)) });
 
 export const peopleLines = (still) => peopleActs(still).map(ofPeople);
 

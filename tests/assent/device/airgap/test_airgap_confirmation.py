@@ -39,7 +39,7 @@ def ticket(*amounts, said_no=False):
         subject=SimpleNamespace(spend=spend),
         request_id=NO_ID,
         judgement=SimpleNamespace(number=False),
-        said_no=said_no,
+        is_rejected=said_no,
     )
 
 
