@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -10,6 +11,7 @@ import click
 from assent._device.joining.prepare import setup_datadir
 from assent._device.joining.relay import air_gapped_names
 from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
+from assent._device.joining.tiers import TiersChosen
 from assent._device.phone.access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.drive.folder_relay import out_option
@@ -144,15 +146,42 @@ def start(
       assent start --set-up couple --phone
       assent start --network mainnet --rescue-to bc1q...
     """
-    network, owner = call.network or "regtest", TerminalOwner(call)
     options = WalletOptions(
         set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline, rescue_to,
         small_up_to, offline_above,
     )  # fmt: skip
+    try:
+        _start(call, options, out, phones, kdf_memory)
+    except TiersChosen as chosen:
+        has_phone = phones.wanted or click.confirm("Is one of the devices a phone?", default=True, err=True)
+        if out is None:
+            folder = click.prompt(
+                "Folder of the USB stick for the air-gapped signer", default="none", err=True
+            )
+            out = None if folder == "none" else Path(folder).expanduser()
+        _start(
+            call,
+            replace(options, set_up=TIERS),
+            out,
+            replace(phones, wanted=has_phone),
+            kdf_memory,
+            chosen.name,
+        )
+
+
+def _start(
+    call: Call,
+    options: WalletOptions,
+    out: Path | None,
+    phones: PhoneOptions,
+    kdf_memory: int | None,
+    name: str = "",
+) -> None:
+    network, owner = call.network or "regtest", TerminalOwner(call)
     options.check(network)  # before the phone options, which may prompt
     datadir = setup_datadir(call.datadir, network)
     carrier = None if out is None else FolderOwner(call, datadir, out)
-    if carrier and not (offline or set_up == TIERS or air_gapped_names(datadir)):
+    if carrier and not (options.offline or options.set_up == TIERS or air_gapped_names(datadir)):
         raise UsageError("--out is for an air-gapped signer; name it with --offline", code="missing-option")
     gateway = phones.choose(call.output, network, stored_gateway(datadir.beside("coordinator")))
     report = (carrier or call.output).report
@@ -165,6 +194,7 @@ def start(
             report,
             gateway=gateway,
             kdf_memory_mib=kdf_memory,
+            name=name,
         )
     show_wallet(call.output, result)
     if carrier:

@@ -44,7 +44,7 @@ class Reader:
         line, [name] = self.left.pop(0)
         assert line.startswith(start), line
         stick = self.walk.stick.at_home if name == "home" else self.walk.stick.at_signer
-        called = {"/media/stick": stick, "ADDRESS": FRIEND, "RESCUE": RESCUE, "URL": self.btcd.where}
+        called = {"/media/stick": stick, "ADDRESS": FRIEND, "URL": self.btcd.where}
         called |= {"ID": self.payment["request_id"][:8]} if " ID" in line else {}
         called["tiers.yaml"] = str(self.devices.root / "tiers.yaml")
         return self.runs(
@@ -184,9 +184,7 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     assert "tier `larger` does not match" in largest.screen and "approves instead" not in largest.screen
     phone.press("Done")
 
-    assert (
-        reader.types("policy new", "--out", str(reader.devices.root / "tiers.yaml"), unlocks=False).end() == 0
-    )
+    assert reader.types("policy new", unlocks=False).end() == 0
     assert reader.types("policy set").end() == 5
     phone.reads("looser rules")
     looked(phone, "tiers-loosening")

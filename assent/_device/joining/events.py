@@ -16,7 +16,7 @@ class InvitedBy(Event, frozen=True):
     network: str
 
     def describe(self) -> str:
-        return f"{self.host or 'a device'} invites this device to a wallet on {self.network}"
+        return f"{self.host or 'the first device'} invites this device to a wallet on {self.network}"
 
 
 class NameInUse(Event, frozen=True):

@@ -17,7 +17,7 @@ from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.server import server_process
-from assent._device.joining.tiers import choose_tiers
+from assent._device.joining.tiers import TiersChosen, choose_tiers
 from assent._device.phone.link import link_of
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
@@ -128,10 +128,12 @@ def start_wallet(
     *,
     gateway: GatewayConfig | None = None,
     kdf_memory_mib: int | None = None,
+    name: str = "",
 ) -> PairedWallet:
     """Run `assent start`: set up this device, pair it with the other devices, and create the wallet.
 
     Pass `gateway`, the settings of the server that phones connect to, to let phones join.
+    Raise TiersChosen if the owner asks for the tiers at a prompt; pass its `name` to the next call.
 
     Call again to resume after an interruption. `options` can be changed on such a call, unless an owner has
     already approved the pairing.
@@ -139,11 +141,12 @@ def start_wallet(
     options.check(network)
     datadir = setup_datadir(root, network)
     with begin_setup(datadir, "start", owner):
-        name = device_name(datadir, owner, "home", _MAX_FIRST_NAME)
+        name = name or device_name(datadir, owner, "home", _MAX_FIRST_NAME)
         coordinator = datadir.beside("coordinator")
         invited = earlier = load_progress(coordinator, "coordinator", Invited)
         if invited is None or (invited.kept is None and options != WalletOptions()):
-            invited = _new_invitation(options, invited, owner)
+            counted = options if earlier or options.set_up else _offer_tiers(options, name, owner)
+            invited = _new_invitation(counted, invited, owner)
         tiers = _tiers(options, invited, name, load_tiers(coordinator) if earlier else None, owner)
         wish = invited.wish(
             _rescue_address(options, coordinator, owner, is_resumed=earlier is not None), tiers
@@ -223,7 +226,6 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
     Settings missing from `options` are taken from `earlier` (an interrupted run), or else the owner is
     prompted.
     """
-    options = options if earlier or options.set_up else _offer_tiers(options, owner)
     set_up = options.set_up or (earlier.set_up if earlier else ONE_OWNER)
     offline = options.offline or (earlier.offline if earlier else ())
     if set_up == TIERS:
@@ -251,7 +253,7 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
     )
 
 
-def _offer_tiers(options: WalletOptions, owner: Owner) -> WalletOptions:
+def _offer_tiers(options: WalletOptions, name: str, owner: Owner) -> WalletOptions:
     """Offer the tiers as an answer to the question about the threshold, so that scripts meet no new question."""
     options = dataclasses.replace(
         options, devices=options.devices or owner.count(Count.DEVICES, 3, 2, MAX_DEVICES)
@@ -259,7 +261,9 @@ def _offer_tiers(options: WalletOptions, owner: Owner) -> WalletOptions:
     if options.threshold or options.devices != DEVICES or len(options.offline) > 1:
         return options
     threshold = owner.threshold_or_tiers()
-    return dataclasses.replace(options, threshold=threshold or THRESHOLD, set_up="" if threshold else TIERS)
+    if threshold is None:
+        raise TiersChosen(name)
+    return dataclasses.replace(options, threshold=threshold)
 
 
 def _counts(

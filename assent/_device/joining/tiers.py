@@ -8,7 +8,15 @@ from assent._device.joining.owner import Owner, TierAmount
 from assent._device.policies.tiers import parse_larger, parse_small
 from cluster.features.pairing.protocol.tiers import Tiers
 
-__all__ = ["choose_tiers"]
+__all__ = ["TiersChosen", "choose_tiers"]
+
+
+class TiersChosen(Exception):
+    """The owner of the device `name` took the offer of the tiers. The caller starts again with that set-up."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name)
+        self.name = name
 
 
 def choose_tiers(small: str, larger: str, signer: str, earlier: Tiers | None, owner: Owner) -> Tiers:

@@ -41,6 +41,7 @@ __all__ = [
     "compare_with_active",
     "difference_lines",
     "policy_for",
+    "removes_rescue",
     "set_policy",
     "simulate",
     "warn_of_pitfalls",
@@ -134,6 +135,16 @@ def active_texts(datadir: DataDir, wallet: str) -> Texts:
     if texts is None:
         raise no_policy()
     return texts
+
+
+def removes_rescue(datadir: DataDir, texts: Texts, wallet: str) -> bool:
+    """Return True if the active policy has a rescue address and `texts` has none. That counts as a tightening."""
+    try:
+        return not profile_of(texts).rescue_scripts and bool(
+            profile_of(active_texts(datadir, wallet)).rescue_scripts
+        )
+    except ClusterError:  # there is no policy yet, or `set_policy` reports the fault
+        return False
 
 
 def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> ProfileComparison:

@@ -6,15 +6,18 @@ from pathlib import Path
 
 from msgspec import DecodeError, json
 
-from cluster.errors import StateError, UsageError
-from cluster.features.pairing.protocol.tiers import Tiers
+from assent._device.policies.policies import active_texts
+from assent._device.policies.profile_files import profile_of
+from cluster.errors import ClusterError, StateError, UsageError
+from cluster.features.pairing.protocol.tiers import Tiers, tiers_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.roster.roster import NAME
 from policy.profile.wording import sats
+from taproot.scripts import script_to_address
 
-__all__ = ["check_signer", "load_tiers", "parse_larger", "parse_small", "store_tiers"]
+__all__ = ["check_signer", "load_tiers", "parse_larger", "parse_small", "present_choices", "store_tiers"]
 
 _LEAST_SATS, _MOST_SATS = 10_000, 10**14
 
@@ -40,6 +43,18 @@ def check_signer(name: str) -> None:
             "a policy cannot name the air-gapped signer so; give --offline a name such as `safe`",
             code="invalid-name",
         )
+
+
+def present_choices(datadir: DataDir | None) -> tuple[Tiers, str]:
+    """Return the tiers and a rescue address of this node's policy, and the defaults for what it lacks."""
+    try:
+        profile = None if datadir is None else profile_of(active_texts(datadir, ""))
+    except ClusterError:  # a recovered node has no policy, and nor has a client
+        profile = None
+    if profile is None:
+        return Tiers(), ""
+    addresses = (script_to_address(script, profile.network) for script in sorted(profile.rescue_scripts))
+    return tiers_in(profile) or Tiers(), next(filter(None, addresses), "")
 
 
 def store_tiers(coordinator: DataDir, tiers: Tiers | None) -> None:

@@ -56,8 +56,8 @@ _HALF_A_BUDGET = (
     "paid without approval."
 )
 _TIERS = (
-    "The limits per day count the payments of all rows. If {signer} is lost, the other two still pay any amount, "
-    "after the wait. A rescue needs any two devices, and no wait."
+    "For the limits per day, a device counts all that it has signed. If {signer} is lost, the other two still "
+    "pay any amount, after the wait. A rescue needs any two devices, and no wait."
 )
 _RESCUE = (
     "A rescue sends ALL coins to this address, which the first device chose. Compare every character with the "
@@ -206,7 +206,8 @@ def _notes(review: PlanReview) -> list[str]:
     for node, policy in review.built_in.items():
         nodes_by_policy.setdefault(policy, []).append(node)
     for policy, nodes in nodes_by_policy.items():
-        notes.append(f"Full policy of {', '.join(nodes)}: `assent pages {policy}.yaml`")
+        filled = ", with the values above" if review.tiers else ""
+        notes.append(f"Full policy of {', '.join(nodes)}: `assent pages {policy}.yaml`{filled}")
     if plan.roster.people:
         people = ", ".join(f"{person.name} ({', '.join(person.roles)})" for person in plan.roster.people)
         notes.append(f"Approvers, each on their own device: {people}.")

@@ -32,7 +32,10 @@ _COUNT_PROMPTS = {
     Count.TREASURERS: "How many treasurers, each with their own device",
 }
 _TIER_PROMPTS = {
-    TierAmount.SMALL: ("A small payment needs only a tap on the phone.", "Small payments go up to"),
+    TierAmount.SMALL: (
+        "A computer signs a small payment without asking, and a phone takes one tap.",
+        "Small payments go up to",
+    ),
     TierAmount.LARGER: (
         "A larger one needs your approval on two devices.",
         "The air-gapped signer must sign above",

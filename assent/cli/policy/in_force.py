@@ -12,6 +12,7 @@ from assent._device.policies.policies import (
     change_waits,
     compare_with_active,
     difference_lines,
+    removes_rescue,
     set_policy,
 )
 from assent._device.policies.profile_files import profile_of, read_profile_files
@@ -58,13 +59,14 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
       assent policy set home.yaml
     """
     datadir = call.locate()
-    result = set_policy(
-        datadir,
-        read_profile_files(file, base, datadir.network),
-        wallet,
-        partial(unlock_node, call),
-        call.output.report,
-    )
+    texts = read_profile_files(file, base, datadir.network)
+    if removes_rescue(datadir, texts, wallet):
+        call.output.talk(
+            "This policy has no rescue address, so this node would stop signing a rescue, and adding the address "
+            "again takes the cooldown. To keep it, press Ctrl-C.",
+            Level.WARNING,
+        )
+    result = set_policy(datadir, texts, wallet, partial(unlock_node, call), call.output.report)
     if result.change is not None:
         call.output.give({"in_force": False, "change": result.change}, result.change.id)
         raise change_waits(result.change)

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from assent._device.policies.builtin import fill_in
-from assent._device.policies.tiers import check_signer, parse_larger, parse_small
+from assent._device.policies.tiers import check_signer, parse_larger, parse_small, present_choices
 from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
 from assent.events import Level
@@ -49,16 +49,19 @@ __all__ = ["policy_new"]
     "--small-up-to",
     default="",
     metavar="AMOUNT",
-    help="For tiers: the most that a computer signs without asking (default: 200000sat).",
+    help="For tiers: the most that a computer signs without asking (default: as now, or 200000sat).",
 )
 @click.option(
     "--offline-above",
     default="",
     metavar="AMOUNT",
-    help="For tiers: above this the air-gapped signer must sign (default: 0.1btc).",
+    help="For tiers: above this the air-gapped signer must sign (default: as now, or 0.1btc).",
 )
 @click.option(
-    "--offline", default="", metavar="NAME", help="For tiers: the air-gapped signer (default: offline)."
+    "--offline",
+    default="",
+    metavar="NAME",
+    help="For tiers: the air-gapped signer (default: as now, or offline).",
 )
 @click.option(
     "--out",
@@ -78,7 +81,7 @@ def policy_new(
     """Create a policy file from a built-in policy, filled in with your own addresses.
 
     NAME is the built-in policy, such as home, phone or offline; `assent pages` lists them all. Review the file,
-    then activate it with `assent policy set`.
+    then activate it with `assent policy set`. For tiers, this node's rescue address is kept unless you give another.
     """
     known = {path.stem: path for path in shipped("configs").glob("*.yaml")}
     if name not in known:
@@ -92,13 +95,14 @@ def policy_new(
     for option in lists:
         list_name, _, address = option.partition("=")
         other_lists.setdefault(list_name, []).append(address)
-    template = _with_amounts(name, known[name].read_text(encoding="utf-8"), **tiers)
+    present, present_rescue = present_choices(datadir if name == TIERS else None)
+    template = _with_amounts(name, known[name].read_text(encoding="utf-8"), present, **tiers)
     text = fill_in(
         name,
         template,
         network,
         friends=friends,
-        rescue=rescue,
+        rescue=rescue or present_rescue,
         other_lists=other_lists,
         progress=call.output.report,
     )
@@ -120,12 +124,13 @@ def policy_new(
     call.output.give({"file": str(target), "network": network}, str(target))
 
 
-def _with_amounts(name: str, template: str, *, small_up_to: str, offline_above: str, offline: str) -> str:
-    if not (small_up_to or offline_above or offline):
+def _with_amounts(
+    name: str, template: str, usual: Tiers, *, small_up_to: str, offline_above: str, offline: str
+) -> str:
+    if not (small_up_to or offline_above or offline) and usual == Tiers():
         return template
     if name != TIERS:
         raise UsageError(f"--small-up-to, --offline-above and --offline are only for the policy {TIERS}")
-    usual = Tiers()
     check_signer(offline or usual.signer)
     larger_sats = parse_larger(offline_above) if offline_above else usual.larger_sats
     small_sats = parse_small(small_up_to or f"{usual.small_sats}sat", larger_sats=larger_sats)

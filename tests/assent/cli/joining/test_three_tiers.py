@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import sys
+from contextlib import closing
 from dataclasses import replace
 from types import SimpleNamespace
 
 import click
 import pytest
+from e2e.joined import QUICK, Devices
 from msgspec import structs
+from worlds.homely import Home
 from worlds.pairings import READY, fresh_invitation, meet, raises_code, seat, table
 from worlds.started import RESCUE
 
@@ -44,7 +47,8 @@ def chooses(monkeypatch):
     def choose(*typed, **given):
         lines, options = list(typed), WalletOptions(listen="127.0.0.1:1", **given)
         monkeypatch.setattr(click.termui, "visible_prompt_func", lambda _: lines.pop(0))
-        invited = start._new_invitation(options, None, asked)
+        counted = options if options.set_up else start._offer_tiers(options, "home", asked)
+        invited = start._new_invitation(counted, None, asked)
         tiers = start._tiers(options, invited, "home", None, asked)
         assert not lines
         return invited, tiers
@@ -60,8 +64,10 @@ def test_a_script_meets_no_new_question_and_gets_no_tiers(chooses, offline):
 
 
 def test_start_offers_the_tiers_and_asks_again_for_an_unusable_amount(chooses):
-    typed = ("", "tier", "Tiers", "5", "0.1 BTC", "0.1btc", "40,000,000 sat")
-    invited, tiers = chooses(*typed, offline=("safe",))
+    with pytest.raises(start.TiersChosen):
+        chooses("", "tier", "Tiers")
+    typed = ("5", "0.1 BTC", "0.1btc", "40,000,000 sat")
+    invited, tiers = chooses(*typed, set_up="tiers", offline=("safe",))
     assert (invited.set_up, invited.nodes, invited.threshold, tiers) == ("tiers", 3, 2, CHOSEN)
     assert chooses("", "", set_up="tiers")[1] == Tiers()
     assert (
@@ -155,3 +161,30 @@ def test_policy_new_writes_the_same_tiers_again_after_a_recovery(tmp_path):
     profile = profile_of_text(file.read_text())
     assert tiers_in(profile) == CHOSEN
     assert replace(profile, name="home").digest == planned(RESCUE).profiles[0].digest
+
+
+def test_one_amount_changes_alone_and_dropping_the_rescue_draws_a_warning(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "pass").touch(0o600)
+    (tmp_path / "pass").write_text("correct horse")
+    home, file = Home.make(tmp_path, planned(RESCUE).plan.policies[0]), tmp_path / "new.yaml"
+    where = ["--datadir", str(home.datadir.root)]
+    with home.running():
+        assert run(["policy", "new", "tiers", "--offline-above=0.2btc", "--out", str(file), *where]) == 0
+        assert tiers_in(profile_of_text(file.read_text())) == Tiers(10_000_000, 20_000_000, "safe")
+        for text, warns in ((file.read_text(), False), (planned().plan.policies[0], True)):
+            file.write_text(text)
+            assert run(["policy", "set", str(file), *where]) != 0  # there is no passphrase
+            assert ("has no rescue address" in capsys.readouterr().err) == warns
+
+
+def test_taking_the_offer_leads_on_to_the_phone_and_the_stick(tmp_path):
+    with closing(Devices(tmp_path, names=("den",))) as devices:
+        at = devices.begin("den", "start", "--listen", f"127.0.0.1:{devices.port}", *QUICK)
+        answers = {"called": "den", "How many devices": "", "agree to a payment": "tiers", "a phone": "n"}
+        answers |= {"USB stick": str(tmp_path), "go up to": "", "must sign above": "", "Rescue address": ""}
+        for question, typed in answers.items():
+            at.answer(f"{question}.*: ", typed)
+        devices.people["den"].sets_up(at)
+        at.see("Step 1 of 12")
+        assert (tmp_path / "to-offline.bundle").exists() and "`den`" in at.screen
