@@ -71,7 +71,7 @@ def needs_of(
     judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now, *, confirms_date: bool = False
 ) -> Facts:
     """Return who must approve a draft, and what the policy of the node `me` says once its owner has approved."""
-    from policy.explaining.asking import asks_of  # imported late: only a draft needs it
+    from policy.explaining.asking import asks_of, roles_beyond_budget  # imported late: only a draft needs it
 
     members = [subject.wallet.charter.members[index].identity for index in sorted(subject.route.nodes)]
     others = [node for node in roster.nodes if node.identity in members and node.identity != me]
@@ -83,6 +83,9 @@ def needs_of(
     facts = dated(facts, now) if confirms_date else facts
     result = judge_by(profile, facts)
     own, wait = _own_word(result), result.role_wait
+    beyond = roles_beyond_budget(profile, facts).difference(result.conditions.roles)
+    if names := [node.name for node in others if node.role in beyond]:
+        needs["beyond_budget"] = names
     return {
         **needs,
         "nodes": max(subject.route.approvals, result.conditions.need_nodes),

@@ -20,7 +20,7 @@ from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
 
-__all__ = ["Cause", "asked_because", "asks_of"]
+__all__ = ["Cause", "asked_because", "asks_of", "roles_beyond_budget"]
 
 Cause = dict[str, str | int]
 """`why` is `amount`, `payee`, `budget`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
@@ -54,6 +54,16 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
 def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
     """Return the approvals that the matching and the undecidable tiers of a profile and its bases ask for."""
     return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
+
+
+def roles_beyond_budget(profile: Profile, facts: Facts) -> set[str]:
+    """Return the roles that the next tier demands, if the spend's tier has a budget that a node may have used up."""
+    return {
+        role
+        for layer, tier in _matching(profile, facts)
+        if tier is not layer.tiers[-1] and any(isinstance(clause.value, Velocity) for clause in tier.clauses)
+        for role in layer.tiers[layer.tiers.index(tier) + 1].quorum.roles
+    }
 
 
 def _granted(profile: Profile, facts: Facts) -> Cause | None:

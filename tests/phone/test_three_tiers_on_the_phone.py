@@ -134,3 +134,34 @@ def test_on_the_second_day_a_request_needs_neither_the_number_nor_the_signer(tie
     phone.at("payment")
     worker.others_approve()
     assert worker.does(worker.app.pocket.payments)[-1]["status"] == "broadcast"
+
+
+def test_the_preview_and_the_limits_say_that_another_device_may_have_used_up_its_budget(tiers, looked):
+    phone, worker = tiers
+    assert "If another has used up its limit, “node2” may have to sign" in preview(phone, 2_000_000)
+    looked(phone, "tiers-preview-larger")
+    load(phone, worker)
+    for step in ("Settings", "Limits"):
+        phone.press(step)
+    phone.reads("Each device counts what it signed itself")
+
+
+@pytest.mark.parametrize("is_optional", [False, True])
+def test_the_question_names_a_signer_that_only_another_device_demands(handler, looked, is_optional):
+    at = handler()
+    request, ask = at.asks().subject.request_id.hex(), at.worker.ask
+    trip = {"kind": "carry", "count": 1, "names": ["safe"], "is_optional": is_optional}
+
+    def with_trip(asked, **how):
+        reply = ask(asked, **how)
+        for one in reply["pending"] if asked["do"] == "pending" else ():
+            one["approvals"]["still"] = {"acts": [trip], "delay_ends_ms": None, "text": ""}
+        return reply
+
+    at.worker.ask = with_trip
+    at.phone.reload()
+    at.phone.at("home")
+    at.opens("approval", id=request)
+    at.phone.at("approval")
+    assert ("“safe”" in at.phone.text) != is_optional
+    looked(at.phone, f"tiers-question-{is_optional}")

@@ -11,7 +11,7 @@ import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
-import { needsDevices, stillLines } from "./still.mjs";
+import { needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
@@ -55,8 +55,8 @@ function progress(answers) {
   return still ? [...still, ...answerLines(answers, undefined, false)] : [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)];
 }
 
-async function more(app, one) {
-  const says = one.requester_says ?? {}, answers = await answersTo(app, one);
+function more(app, one, answers) {
+  const says = one.requester_says ?? {};
   return details(
     one.payments.length === 1 && claim("spend.name", one.payments[0].unverified_name),
     claim("spend.note", says.note),
@@ -78,6 +78,7 @@ async function more(app, one) {
 export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
+  const answers = await answersTo(app, one);
   const refuse = () => app.ask({ do: "answer", id, yes: false });
   const cancel = async () => { await refuse(); await follow(app, one); await cancelRefused(app, one); };
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
@@ -94,11 +95,11 @@ export async function approval(app, { id }, isOld) {
     body: [
       warnings(one),
       await fundingNote(app, one),
-      one.awaited_roles && el("small", {}, awaitedRoles(one)),
+      (one.awaited_roles ? [awaitedRoles(one)] : tripLines(answers)).map((line) => el("small", {}, line)),
       await grantNote(app, one),
       card(payees(one, requesterSays(one)), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
-      await more(app, one),
+      more(app, one, answers),
     ],
     acts: [
       step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), look) : button(t("do.approve"), () => approve(app, one), `${look} key`),

@@ -96,6 +96,7 @@ export async function limits(app, { wallet }) {
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
+      !found.receive_only && tiers.some(isShared) && el("p", { class: "soft" }, t("limits.own-count")),
       !found.receive_only && tiers.map((tier) => tierCard(app, found, tier)),
       found.has_deny_rules && notice("info", t("limits.deny")),
       grantList(app, wallet, own),

@@ -51,6 +51,7 @@ export function whoApproves({ needs }) {
     isChoice && el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
     required.length > 0 && el("p", {}, t("review.required", { names: names(required.map(quoted)) })),
     required.length > 0 && needs.or_after_ms && el("p", {}, t("review.or-after", { names: oneOf(required.map(quoted)), length: length(needs.or_after_ms) })),
+    needs.beyond_budget && el("p", {}, t("review.beyond-budget", { names: names(needs.beyond_budget.map(quoted)) })),
     needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
     needs.own === "wait" && el("p", {}, t(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay")));
 }

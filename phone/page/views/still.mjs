@@ -33,6 +33,9 @@ export const peopleLines = (still) => peopleActs(still).map(ofPeople);
 export const deviceLines = (still) =>
   [...deviceActs(still).map(ofDevices), still.delay_ends_ms > Date.now() && t("still.delay", { time: moment(still.delay_ends_ms) })].filter(Boolean);
 
+// The air-gapped signers without which nothing is signed, whichever device's rules demand them.
+export const tripLines = (answers) => (stillOf(answers)?.acts ?? []).filter((act) => act.kind === "carry" && !act.is_optional).map(ofDevices);
+
 // The first device's sentence about a payment that waits for approvals, or "".
 export const toldBy = (payment) => (payment?.status === "awaiting_approval" && payment.explanation ? withoutCommands(payment.explanation) : "");
 

@@ -5,6 +5,7 @@ export default {
   "limits.lead.phone": "A phone asks you about every payment from “{wallet}”. Your other devices have their own limits, and may sign without asking.",
   "limits.receive-only": "This device only receives. It refuses every payment from “{wallet}”.",
   "limits.order": "A payment belongs to the first kind that fits.",
+  "limits.own-count": "Each device counts what it signed itself. Another may have less left, and then treats a payment as above the limit.",
   "limits.clock": "Limits refill once the time on this device is confirmed.",
   "limits.edit": "Change limits",
   "limits.advanced": "Advanced",

@@ -75,6 +75,7 @@ export default {
   },
   "review.required": "Your rules require {names} to be among those who sign.",
   "review.or-after": "Otherwise it waits {length}. Then other devices can sign, unless {names} has refused.",
+  "review.beyond-budget": "Each device counts what it signed itself. If another has used up its limit, {names} may have to sign.",
   "review.alone": "No other device has to approve.",
   "review.people": { one: "One treasurer must also approve, of {names}.", other: "{count} treasurers must also approve, of {names}." },
   "review.chain": "Your rules depend on the balance or on confirmations, so this device checks with its oracles before it signs.",
