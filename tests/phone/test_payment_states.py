@@ -229,3 +229,29 @@ def test_a_request_to_pay_through_channels_shows_a_fee_cap_and_no_transaction(at
     at.phone.sees("Invoice paid")
     assert "Broadcast" not in at.phone.text
     looked(at.phone, "channel-approved")
+
+
+def test_more_approvals_than_needed_are_all_counted(at):
+    approvals = reports.verdicts(home="approve", phone="approve", safe="approve")
+    opens(at, replace(reports.CONFIRMED, approvals=approvals), "Paid")
+    at.phone.reads("3 approvals, 2 needed")
+
+
+def test_a_report_from_before_the_signature_names_no_approvers(handler):
+    at = handler()
+    request = at.asks().subject.request_id.hex()
+    old = replace(reports.WAITING, request_id=request, approvals=reports.BROADCAST.approvals)
+    at.worker.acts["payment"] = lambda **_: reports.shown(old)
+    at.worker.acts["holdings"] = reports.holdings([old])
+    at.opens("approval", id=request)
+    at.phone.press("Approve")
+    at.phone.at("payment")
+    ask = at.worker.ask
+
+    def signed(asked, **how):
+        reply = ask(asked, **how)
+        return {"found": [{**reply["found"][0], "state": "final"}]} if asked["do"] == "find" else reply
+
+    at.worker.ask = signed
+    at.phone.sees("Signed, not sent yet")
+    assert "Approved by" not in at.phone.text

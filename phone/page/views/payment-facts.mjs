@@ -76,6 +76,8 @@ export async function paymentFacts(app, args) {
   const isAsked = Boolean(request) && (await app.ask({ do: "pending" })).pending.some((one) => one.id === request.id);
   const isLive = ["open", "may-be-signed"].includes(request?.state), paying = payment?.attempts.filter((one) => one.role !== "cancel") ?? [];
   const reported = payment?.approvals.length > 0 && answersIn(payment);
+  // A report from before the signature lacks the last approval, which may be the one that the rules demand.
+  const isBehind = request?.state === "final" && found.payment?.status === "awaiting_approval" && found.payment.request_id === request.id;
   return {
     ...found,
     ...contents(found),
@@ -84,7 +86,7 @@ export async function paymentFacts(app, args) {
     invoice: invoiceOf(app, found),
     isLive,
     stage: stageOf({ ...found, isAsked }),
-    answers: (!isLive && reported) || (request && (await answersTo(app, request))) || reported,
+    answers: isBehind ? undefined : (!isLive && reported) || (request && (await answersTo(app, request))) || reported,
     asker: payment?.device || (request && asker(request.client)),
     createdMs: payment?.created_ms,
     deadlineMs: payment?.deadline_ms ?? request?.expires_at_ms,

@@ -61,7 +61,7 @@ function approvalSteps({ answers, deadlineMs }, state) {
   const isPerson = (name) => answers.people.includes(name), isNode = (name) => !isPerson(name);
   const count = answers.approved.filter(isNode).length, needed = answers.nodes_needed, people = answerLines(answers, isPerson, isOpen);
   // Not every approval reaches this device, but a signature proves that there were enough.
-  const title = t("timeline.count", { count: state === "done" ? needed : Math.min(count, needed), needed });
+  const title = count > needed ? t("timeline.count.more", { count, needed }) : t("timeline.count", { count: state === "done" ? needed : count, needed });
   const unseen = state === "done" && count > 0 && count < needed && t("answers.unseen", { count: needed - count });
   const [approved, ...rest] = answerLines(answers, isNode, isOpen);
   return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [approved, unseen, ...rest, left])];

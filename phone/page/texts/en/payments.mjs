@@ -110,6 +110,7 @@ export default {
   "timeline.approvals": "Approvals",
   "timeline.approved": "Approved",
   "timeline.count": "{count} of {needed} approvals",
+  "timeline.count.more": "{count} approvals, {needed} needed",
   "timeline.time-left": "Expires in {length}",
   "timeline.signed": "Signed",
   "timeline.signed.now": "Being signed",
