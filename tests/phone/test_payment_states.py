@@ -255,3 +255,12 @@ def test_a_report_from_before_the_signature_names_no_approvers(handler):
     at.worker.ask = signed
     at.phone.sees("Signed, not sent yet")
     assert "Approved by" not in at.phone.text
+
+
+def test_a_device_that_follows_a_refusal_is_not_named_as_refusing(at, looked):
+    codes = {"home": "policy-quorum-rejected", "safe": "policy-owner-no"}
+    approvals = tuple(VerdictShown(name, "online", "refuse", (code,)) for name, code in codes.items())
+    opens(at, replace(reports.REFUSED, approvals=approvals), "Refused, not sent")
+    for words in ("It was refused on “safe”.", "Refused by safe", "home only follows"):
+        at.phone.reads(words)
+    looked(at.phone, "tiers-refused")

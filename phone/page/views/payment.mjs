@@ -72,6 +72,7 @@ function wantsIntent({ stage, payment, isByChannel }) {
 
 // Promise that further approvals send it only if some are missing, and no delay runs.
 function stageLead({ stage, answers }) {
+  if (stage === "refused" && answers?.following?.length > 0 && answers.refused.length > 0) return "payment.refused-on";
   const still = stage === "approved" && stillOf(answers);
   if (!still || (!still.delay_ends_ms && still.acts.some((act) => ["approve", "owner"].includes(act.kind)))) return `stage.${stage}.lead`;
   return still.acts.length === 0 && still.delay_ends_ms ? "payment.only-delay" : "stage.waiting.lead";
@@ -181,7 +182,7 @@ export async function payment(app, args) {
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);
   const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : stageLead(one);
-  const lead = [t(leadKey, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
+  const lead = [t(leadKey, { first: firstDevice(), refusers: names((one.answers?.refused ?? []).map(quoted)) }), ...nextStep(app, one)].filter(Boolean).join(" ");
   const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
   const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);
   return {

@@ -27,7 +27,11 @@ export const lacksIntent = (codes = []) => codes.includes("policy-intent");
 const REFUSALS = {
   frozen: /^policy-(frozen|freeze)/, fee: /^policy-(fee|swap-fee|velocity-fees)/, amount: /^policy-amount/, budget: /^policy-(velocity|grant-)/,
   payee: /^policy-(destination|recipient|deny)/, invoice: /^policy-(invoice|swap)/, person: /^policy-(person-no|wait-cancelled)/,
+  following: /^policy-quorum-rejected$/,
 };
+
+// A device that waits for another refuses once that one has, even if its own owner approved.
+export const followsRefusal = ({ decision, codes = [] }) => decision === "refuse" && codes.length > 0 && codes.every((code) => REFUSALS.following.test(code));
 
 // A device also refuses on a treasurer's word, or because it is frozen.
 export function whyOthersRefused(verdicts) {

@@ -2,12 +2,13 @@
 import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, until } from "../words.mjs";
+import { followsRefusal } from "./reasons.mjs";
 import { awaitsChain, toneOf } from "./stages.mjs";
 import { deviceLines, peopleActs, peopleLines, stillOf, toldBy } from "./still.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
 
-export const NO_ANSWERS = { approved: [], lapsed: [], refused: [], delayed: [], missing: [], unknown: [] };
+export const NO_ANSWERS = { approved: [], lapsed: [], refused: [], following: [], delayed: [], missing: [], unknown: [] };
 
 // Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
 export async function answersTo(app, { id, approvals }) {
@@ -19,16 +20,22 @@ export async function answersTo(app, { id, approvals }) {
   return { ...all, people: members.filter((one) => one.kind === "person").map((one) => one.name) };
 }
 
-// The same from the first device's report.
+function groupOf(verdict) {
+  if (verdict.codes?.includes("approval-lapsed")) return "lapsed";
+  if (followsRefusal(verdict)) return "following";
+  return awaitsChain(verdict.codes) ? "missing" : GROUPS[verdict.decision ?? "ask"];
+}
+
+// Who has answered, from the first device's report.
 export function answersIn(payment) {
   const { approvals, nodes_needed: needed } = payment, all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed, told: toldBy(payment) };
-  for (const { node, decision, codes } of approvals) all[codes?.includes("approval-lapsed") ? "lapsed" : awaitsChain(codes) ? "missing" : GROUPS[decision ?? "ask"]].push(node);
+  for (const verdict of approvals) all[groupOf(verdict)].push(verdict.node);
   return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
 }
 
 // One line for each kind of answer among the names that `counts`.
 export function answerLines(answers, counts = () => true, isOpen = true) {
-  const groups = isOpen ? ["approved", "lapsed", "refused", "delayed", "missing", "unknown"] : ["approved", "lapsed", "refused"];
+  const groups = ["approved", "lapsed", "refused", "following", ...(isOpen ? ["delayed", "missing", "unknown"] : [])];
   return groups.map((group) => [group, (answers[group] ?? []).filter(counts)])
     .filter(([, all]) => all.length)
     .map(([group, all]) => t(`answers.${group}`, { names: names(all), count: all.length }));

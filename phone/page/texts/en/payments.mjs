@@ -131,6 +131,7 @@ export default {
   "answers.lapsed": { one: "The approval of {names} no longer counts, and must be given again", other: "The approvals of {names} no longer count, and must be given again" },
   "answers.unseen": { one: "and by {count} other device", other: "and by {count} other devices" },
   "answers.refused": "Refused by {names}",
+  "answers.following": { one: "{names} only follows another device's refusal", other: "{names} only follow another device's refusal" },
   "answers.delayed": "Delayed by the rules of {names}",
   "answers.missing": "No approval yet from {names}",
   "answers.unknown": "No word here from {names}",
@@ -141,6 +142,7 @@ export default {
   "payment.ask-them": "Ask {names} to approve it.",
   "payment.approve-there": "A computer that asks its owner shows the payment in its dashboard. Or type this there:",
   "payment.offline": "This device is offline, so the others may not have your answer yet. Keep the app open until it is connected.",
+  "payment.refused-on": "No money has left your wallet. It was refused on {refusers}. If that was a mistake, send it again and approve it there.",
   "payment.only-delay": "Nothing is sent yet. It now waits only for a delay.",
   "payment.bump.lead": "The money is on its way, but the network has not confirmed it yet.",
   "payment.away": { one: "{names} is not connected. Switch it on or, if it is air-gapped, carry the payment to it.", other: "{names} are not connected. Switch them on, or carry the payment to one that is air-gapped." },
@@ -236,6 +238,7 @@ export default {
   "refusal.budget": "A spending limit is used up.",
   "refusal.payee": "Your rules do not allow this payee or this kind of payment.",
   "refusal.invoice": "The Lightning invoice does not meet your rules.",
+  "refusal.following": "A device that your rules wait for has refused it.",
   "refusal.person": "A treasurer has refused it.",
 
   "number.title": "Type the payment's number",
