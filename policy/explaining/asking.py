@@ -36,11 +36,12 @@ _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
 _PAYEE = frozenset({"pays_only", "paid_before", "listed_for"})
 _FEE = frozenset({"fee_up_to", "fee_rate_up_to", "fee_share_up_to"})
 _BALANCE = frozenset({"balance_share_up_to", "keeps"})
+_ONLY_A_LIMIT = ({"amount"}, {"budget"})
 _ONLY_THE_CHAIN: tuple[list[Cause], ...] = ([{"why": "balance"}], [{"why": "chain"}])
 
 
 def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
-    """Return what keeps a spend out of the nearest tier that would approve it without asking."""
+    """Return what keeps a spend out of the nearest tier that would ask for less, or for nothing."""
     if granted := _granted(profile, facts):
         return [granted]
     causes: list[Cause] = []
@@ -104,11 +105,13 @@ def _nearest_miss(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
         for tier in earlier
         if tier.then != Action() and (causes := _misses(tier, profile, facts)) in _ONLY_THE_CHAIN
     ]
+    asking_misses = (_misses(tier, profile, facts) for tier in earlier if tier.then.ask is not None)
+    exceeded = [causes for causes in asking_misses if {cause["why"] for cause in causes} in _ONLY_A_LIMIT]
 
     def distance(causes: list[Cause]) -> tuple[int, int]:
         return len(causes), -sum(int(cause["limit_sats"]) for cause in causes if cause["why"] == "amount")
 
-    return min(only_chain or misses, key=distance, default=[])
+    return min(only_chain or exceeded[-1:] or misses, key=distance, default=[])
 
 
 def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:

@@ -95,6 +95,8 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     phone.press("50\u202f000\u202f000")
     phone.at("approval")
     phone.reads("“node2” must be among those who sign")
+    phone.unfold()
+    phone.reads("it is above 10\u202f000\u202f000")
     looked(phone, "tiers-request")
     phone.press("Approve")
     phone.at("payment")

@@ -43,3 +43,14 @@ def test_a_used_budget_says_when_some_of_it_is_free_again():
 
 def test_treasurers_are_named_after_it():
     assert causes(5_000, STRANGER, then="{ask: {people: {treasurer: 2}}}")[1:] == [{"why": "people"}]
+
+
+@pytest.mark.parametrize(
+    ("sats", "why", "limit_sats"),
+    [(5_000, "amount", 1_000), (400_000, "budget", 300_000), (950_000, "amount", 900_000)],
+)
+def test_of_several_tiers_that_ask_the_last_exceeded_one_gives_the_cause(sats, why, limit_sats):
+    tiers = TIERS.replace("    then: approve", "    then: ask").replace("ASK", "{ask: {match: true}}")
+    made = facts(spend(outputs=(output(0, sats, FRIEND), change()), fee_sats=1_000))
+    [cause] = asked_because(profile(PROFILE.partition("tiers:")[0] + tiers), made)
+    assert (cause["why"], cause["limit_sats"]) == (why, limit_sats)
