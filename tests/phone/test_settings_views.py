@@ -62,8 +62,7 @@ def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(hand
     [spend] = at.worker.ask({"do": "signed", "wallet": "savings"})["signed"]
     left = f"{350_000 - spend['fee_sats']:,}".replace(",", " ")
     assert (
-        "Largest payment 200 000 sat Wallet's limit in 24 hours 1 000 000 sat "
-        f"This device's part 500 000 sat {left} sat left"
+        f"Largest payment 200 000 sat This device's limit in 24 hours 500 000 sat {left} sat left"
     ) in shown(phone)
     assert "A phone asks you about every payment" in shown(phone)
     assert "signs without asking" not in shown(phone)
@@ -425,7 +424,7 @@ def test_the_built_page_edits_a_limit_with_its_own_yaml_parser(browser, host, tm
         phone.press("Review the change")
         phone.press("Change now")
         phone.at("limits")
-        assert "Wallet's limit in 24 hours 600 000 sat This device's part 300 000 sat" in shown(phone)
+        assert "This device's limit in 24 hours 300 000 sat" in shown(phone)
         phone.press("Back")
         phone.press("Members")
         phone.at("members")

@@ -80,7 +80,11 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
         phone.press(step)
     phone.reads("It must be signed by node2, or wait 3 days")
     assert all(title in phone.text for title in ("Small payments", "Larger payments", "The largest payments"))
+    assert "This device's payments in 24 hours 5 " in " ".join(phone.text.split())
+    assert "Wallet's" not in phone.text
     looked(phone, "tiers-limits")
+    phone.unfold("All devices together")
+    phone.reads("Wallet's payments")
     load(phone, worker)
 
     shown = preview(phone, 50_000_000)

@@ -6,7 +6,7 @@ import { t } from "../text.mjs";
 import { asker, firstDevice, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
-import { actionWords, labelOf, quantity, tierTitle } from "./limit-words.mjs";
+import { actionWords, labelOf, periodOf, quantity, tierTitle } from "./limit-words.mjs";
 import { waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
@@ -20,10 +20,7 @@ function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
 }
 
 const shown = (limit) => el("div", { class: "limit" },
-  facts([
-    [labelOf(limit), el("b", {}, quantity(limit, limit.limit))],
-    limit.part !== null && [t("limits.part"), quantity(limit, limit.part)],
-  ]),
+  facts([[limit.part === null ? labelOf(limit) : t(`limits.part.${limit.measure}`, { period: periodOf(limit) }), el("b", {}, quantity(limit, limit.part ?? limit.limit))]]),
   limit.usage.map((one) => usage(limit, one)));
 
 const heading = (tier) => [
@@ -42,13 +39,15 @@ function outcomes(app, tier) {
   return [
     above === within ? says("limits.either", within)
       : [says("limits.within", within), says("limits.above", above, !tier.is_above_certain && [" ", t("limits.above.unless")])],
-    refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.limit) }))),
+    refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.part ?? limit.limit) }))),
   ];
 }
 
-const isShared = (tier) => tier.limits.some((limit) => limit.part !== null && limit.part < limit.limit);
+const isDivided = (limit) => limit.part !== null && limit.part < limit.limit;
+const isShared = (tier) => tier.limits.some(isDivided);
 
-const whySmaller = ({ t: needed, n, evil }) => folded(t("limits.why"),
+const wholeWallet = ({ t: needed, n, evil }, tier) => folded(t("limits.whole"),
+  facts(tier.limits.filter(isDivided).map((limit) => [labelOf(limit), quantity(limit, limit.limit)])),
   el("p", {}, t(evil ? "limits.why.stolen" : "limits.why.shared", { t: needed, n, count: evil })), el("p", {}, t("limits.why.counts")));
 
 // A limit on fees is folded away until it is nearly used up.
@@ -61,7 +60,7 @@ const tierCard = (app, found, tier) => card(
   tier.has_more && el("p", { class: "soft" }, t("limits.has-more")),
   tier.base && el("p", { class: "soft" }, t("limits.base", { name: tier.base })),
   el("div", { class: "folds" },
-    tier === found.tiers.find(isShared) && whySmaller(found),
+    isShared(tier) && wholeWallet(found, tier),
     tier.limits.some(isMinor) && folded(t("limits.fees"), tier.limits.filter(isMinor).map(shown))));
 
 const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
@@ -116,7 +115,8 @@ export async function editLimits(app, { wallet }) {
   const editable = (tier) => tier.limits.filter((limit) => limit.field);
   const earlier = draft.digest === digest && draft.unit === unit() ? draft.amounts : {};
   draft = {};
-  const input = (limit) => field(limit.field, labelOf(limit), limit.may_be_unlimited && t("limits.form.unlimited"),
+  const hint = (limit) => [isDivided(limit) && t("limits.form.part", { part: quantity(limit, limit.part) }), limit.may_be_unlimited && t("limits.form.unlimited")];
+  const input = (limit) => field(limit.field, labelOf(limit), hint(limit).filter(Boolean).join(" "),
     { inputmode: "decimal", value: earlier[limit.field] ?? inUnit(limit.limit) }, el("span", { class: "unit" }, t(`unit.${unit()}`)));
   const review = async () => {
     const amounts = Object.fromEntries(tiers.flatMap(editable).map(({ field: id }) => [id, typed(id)]));

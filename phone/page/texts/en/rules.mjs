@@ -44,6 +44,10 @@ export default {
   "limits.per.initiator": "{period}, for each requester",
   "limits.none": "No limit",
   "limits.part": "This device's part",
+  "limits.part.sum": "This device's limit {period}",
+  "limits.part.fees": "This device's fees {period}",
+  "limits.part.count": "This device's payments {period}",
+  "limits.part.recipients": "This device's payees {period}",
   "limits.left": "{left} left",
   "limits.more": "More in {length}",
   "limits.exhausted": "It counts as used up, because this device was restored or has just joined.",
@@ -72,7 +76,7 @@ export default {
   "limits.base": "From the shared rules “{name}”, which also apply and cannot be changed here.",
   "limits.deny": "Further rules refuse some payments, whatever these limits say. See Advanced.",
 
-  "limits.why": "Why is the part smaller?",
+  "limits.whole": "All devices together",
   "limits.why.stolen": {
     one: "Any {t} of the {n} devices can sign, and each counts only what it signs itself. If they all have this limit, their parts keep the wallet within it, even if one device is stolen.",
     other: "Any {t} of the {n} devices can sign, and each counts only what it signs itself. If they all have this limit, their parts keep the wallet within it, even if {count} devices are stolen.",
@@ -89,6 +93,7 @@ export default {
 
   "limits.form.lead": "This changes only this device. To change what the wallet can send without it, change the other devices too.",
   "limits.form.lead.phone": "This changes only this phone, which asks you about every payment anyway. To limit what is signed without asking, change the limits on {first} too.",
+  "limits.form.part": "For all devices together. This device's part is now {part}.",
   "limits.form.unlimited": "This device refuses anything larger. Leave it empty for no limit.",
   "limits.form.review": "Review the change",
   "error.stale-policy": "The limits have changed meanwhile. Go back, and open them again.",
