@@ -60,6 +60,8 @@ def test_a_change_lists_added_and_removed_addresses_however_many(handler, looked
     assert "Removed" in at.phone.text and "calls it “Acme”" in at.phone.text
     looked(at.phone, "change-addresses")
     at.phone.press("Stop this change")
+    at.phone.sees("You stopped the change")
+    at.phone.press("Done")
     many = [address(number) for number in range(10, 710)]
     proposes(at, listing(address(9), *many))
     assert sorted(addresses(at.phone)) == sorted(many)

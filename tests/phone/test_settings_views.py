@@ -138,6 +138,8 @@ def test_another_devices_looser_rules_are_read_and_stopped(handler, looked):
     assert "Highest fee rate: 2 000 sat/vB → 3 000 sat/vB" in shown(at.phone)
     looked(at.phone, "rules-of-another")
     at.phone.press("Stop this change")
+    at.phone.sees("You stopped the change")
+    at.phone.press("Done")
     at.phone.at("home")
     assert not at.world.node("home").policies.own.pending
 
@@ -158,6 +160,10 @@ def test_another_devices_looser_rules_are_on_home_and_under_limits(handler, look
     looked(at.phone, f"looser-rules-{may_cancel}")
     assert ("Only home can" in shown(at.phone)) != may_cancel
     at.phone.press("Stop this change" if may_cancel else "Freeze the wallet")
+    if may_cancel:
+        at.phone.sees("You stopped the change")
+        looked(at.phone, "tiers-stopped")
+        at.phone.press("Done")
     at.phone.at("home" if may_cancel else "safety")
     assert bool(at.world.node("home").policies.own.pending) != may_cancel
 
@@ -172,6 +178,8 @@ def test_looser_rules_can_be_stopped_even_if_they_cannot_be_compared(handler):
     at.phone.press("home wants looser rules")
     at.phone.reads("They may allow anything")
     at.phone.press("Stop this change")
+    at.phone.sees("You stopped the change")
+    at.phone.press("Done")
     at.phone.at("home")
     assert not at.world.node("home").policies.own.pending
 

@@ -150,15 +150,22 @@ function hasEnded({ kind, state, direction, is_undelivered: isUndelivered, is_an
   return ["declined", "failed", "cancelled", "closed"].includes(state) || (kind === "policy-change" && (!direction || !["pending", "consented", "unreadable"].includes(state)));
 }
 
+function stoppedChange(app, matter) {
+  const doubt = matter?.is_undelivered ? t("proposal.undelivered") : matter?.is_announced && t("proposal.unconfirmed", { name: matter.node });
+  return { title: t("proposal.stopped"), lead: doubt || t("proposal.stopped.lead"), polls: Boolean(doubt), acts: [button(t("do.done"), app.home)] };
+}
+
 const VIEWS = { copy, payee: payeeProposal, "policy-change": looserRules, wallet: (_, matter, answer) => newWallet(matter, answer) };
 
-export async function proposal(app, { id }) {
+export async function proposal(app, { id, isStopped }) {
   const { pending } = await app.ask({ do: "pending" });
   const matter = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
+  if (isStopped && (!matter || matter.state === "cancelled")) return stoppedChange(app, matter);
   if (!matter || hasEnded(matter)) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };
   const answer = (yes, more) => async () => {
     await (yes ? app.proven : app.ask)({ do: "answer", id, yes, ...more });
-    await (matter.kind === "payee" ? app.again() : app.home());
+    if (matter.kind === "policy-change" && !yes) await app.go("proposal", { id, isStopped: true }, { replace: true });
+    else await (matter.kind === "payee" ? app.again() : app.home());
   };
   const view = await VIEWS[matter.kind](app, matter, answer);
   return { back: app.back, ...view, polls: matter.is_undelivered, body: [matter.is_undelivered && notice("wait", t("proposal.undelivered")), ...view.body] };

@@ -178,4 +178,6 @@ export default {
   "proposal.for": "It is for the wallet “{wallet}”.",
   "proposal.unreadable": "This device cannot read the new rules. They may allow anything.",
   "proposal.stop": "Stop this change",
+  "proposal.stopped": "You stopped the change",
+  "proposal.stopped.lead": "The present rules stay. If you do not know who asked for looser ones, freeze the wallet.",
 };
