@@ -171,3 +171,17 @@ def test_the_question_names_a_signer_that_only_another_device_demands(handler, l
     at.phone.at("approval")
     assert ("“safe”" in at.phone.text) != is_optional
     looked(at.phone, f"tiers-question-{is_optional}")
+
+
+def test_a_payment_that_asks_again_after_five_minutes_says_why(tiers, looked):
+    phone, worker = tiers
+    preview(phone, 5_000_000)
+    phone.press("Send")
+    phone.at("payment")
+    worker.others_approve()
+    phone.sees("You approved it")
+    worker.does(lambda: worker.app.world.run(ms=310_000))
+    phone.reads("this phone locks its key after 5 minutes")
+    looked(phone, "tiers-locked")
+    phone.press("Review it")
+    phone.reads("Approve again")

@@ -71,7 +71,8 @@ function wantsIntent({ stage, payment, isByChannel }) {
 }
 
 // Promise that further approvals send it only if some are missing, and no delay runs.
-function stageLead({ stage, answers }) {
+function stageLead({ stage, answers, request }) {
+  if (stage === "asked" && request.asked_because?.[0]?.why === "locked") return "payment.locked";
   if (stage === "refused" && answers?.following?.length > 0 && answers.refused.length > 0) return "payment.refused-on";
   const still = stage === "approved" && stillOf(answers);
   if (!still || (!still.delay_ends_ms && still.acts.some((act) => ["approve", "owner"].includes(act.kind)))) return `stage.${stage}.lead`;

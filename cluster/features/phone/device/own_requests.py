@@ -28,16 +28,16 @@ class OwnRequests:
         return {**request, "number": request_number(ticket.request_id)}
 
     def marked(self, reply: dict[str, object]) -> dict[str, object]:
-        """Set `is_own` on each signing request in `reply` that was entered here, and ask for no number for it."""
+        """Mark the requests in `reply` that were entered here and so need no number, and those that ask again."""
         lists = (reply.get(key) for key in ("pending", "found", "open"))
         matters = [matter for listed in lists if isinstance(listed, list | tuple) for matter in listed]
         for matter in (*matters, reply.get("about")):
-            if (
-                isinstance(matter, dict)
-                and (ticket := self._ticket(matter.get("id")))
-                and self._is_own(ticket)
-            ):
+            if not isinstance(matter, dict) or not (ticket := self._ticket(matter.get("id"))):
+                continue
+            if self._is_own(ticket):
                 matter.update(is_own=True, number=False)
+            if matter.get("asked_because") and self._has_locked(ticket):
+                matter["asked_because"] = [{"why": "locked"}, *matter["asked_because"]]
         return reply
 
     def _ticket(self, request_id: object) -> Ticket | None:
@@ -46,6 +46,13 @@ class OwnRequests:
 
     def _is_own(self, ticket: Ticket) -> bool:
         return any(kept.psbt_id == ticket.psbt_id for kept in self.approvals.entered)
+
+    def _has_locked(self, ticket: Ticket) -> bool:
+        """Return True if the owner approved the request, and the share has locked since."""
+        phone, now_ms = self.approvals.node, self.approvals.world.now().wall_ms
+        earlier = phone.node.signing.tickets.words(ticket, now_ms).owner
+        is_approved = earlier is not None and earlier.yes and not earlier.is_contested
+        return is_approved and not phone.judge.vault.is_open
 
     def _is_matched(self, ticket: Ticket) -> bool:
         """Return True if an approval with the number stands, which one that only unlocks the share would replace."""
