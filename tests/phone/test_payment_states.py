@@ -264,3 +264,14 @@ def test_a_device_that_follows_a_refusal_is_not_named_as_refusing(at, looked):
     for words in ("It was refused on “safe”.", "Refused by safe", "home only follows"):
         at.phone.reads(words)
     looked(at.phone, "tiers-refused")
+
+
+def test_a_payment_that_the_history_has_confirmed_is_paid_and_cannot_be_cancelled(at):
+    payment, _ = STATES["signed"]
+    entry = replace(reports.SALARY, txid=payment.txid, sats=-600_310, fee_sats=310)
+    at.worker.acts["payment"] = lambda **_: reports.shown(payment)
+    at.worker.acts["holdings"] = reports.holdings(history=[entry])
+    at.opens("payment", wallet="savings", id=payment.id)
+    at.phone.sees("Paid")
+    at.phone.reads("Landlord")
+    assert "Cancel payment" not in at.phone.text and "Speed up" not in at.phone.text

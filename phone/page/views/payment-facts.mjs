@@ -71,8 +71,14 @@ function invoiceOf(app, { wallet, id, payment }) {
   return invoices.get(id);
 }
 
+// The history and the payment are fetched apart, so the history may be first to show the confirmation.
+function caughtUp({ payment, entry }) {
+  const isConfirmed = entry?.state === "confirmed" && ["awaiting_approval", "signed", "broadcast"].includes(payment?.status);
+  return isConfirmed ? { ...payment, status: "confirmed", request_id: null, can_cancel: false, can_bump: false } : payment;
+}
+
 export async function paymentFacts(app, args) {
-  const found = await sources(app, args), { request, payment, entry } = found;
+  const found = await sources(app, args), { request, entry } = found, payment = caughtUp(found);
   const isAsked = Boolean(request) && (await app.ask({ do: "pending" })).pending.some((one) => one.id === request.id);
   const isLive = ["open", "may-be-signed"].includes(request?.state), paying = payment?.attempts.filter((one) => one.role !== "cancel") ?? [];
   const reported = payment?.approvals.length > 0 && answersIn(payment);
@@ -81,11 +87,12 @@ export async function paymentFacts(app, args) {
   return {
     ...found,
     ...contents(found),
+    payment,
     isAsked,
     isByChannel: Boolean(request?.channel_payment || request?.payment_progress || request?.state === "booked") || isByChannel(payment),
     invoice: invoiceOf(app, found),
     isLive,
-    stage: stageOf({ ...found, isAsked }),
+    stage: stageOf({ ...found, payment, isAsked }),
     answers: isBehind ? undefined : (!isLive && reported) || (request && (await answersTo(app, request))) || reported,
     asker: payment?.device || (request && asker(request.client)),
     createdMs: payment?.created_ms,
