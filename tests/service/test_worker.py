@@ -137,6 +137,16 @@ def test_a_payment_goes_out_when_the_wait_for_a_partner_ends(make: MakePocket, s
     assert (paid_sats(pocket), pocket.count_requests(), pocket.troubles()) == ([30_000], 2, [])
 
 
+def test_no_request_stays_open_once_both_partners_have_signed(make: MakePocket) -> None:
+    pocket = make(POLICY.replace("then: approve", "then: ask, quorum: {roles: [node0, role1], or_after: 3d}"))
+    pay(pocket, 30_000)
+    with pocket.serving():
+        approve(pocket)
+        assert pocket.serve(30, lambda: paid_sats(pocket))
+        pocket.serve(5)
+    assert (pocket.count_requests(), open_on_nodes(pocket), pocket.troubles()) == (2, [0, 0, 0], [])
+
+
 def test_a_delay_shorter_than_the_first_request_pays_once(make: MakePocket) -> None:
     pocket = make(POLICY.replace("then: approve", "then: {wait: {delay: 2h}}"))
     pay(pocket, 30_000)

@@ -285,4 +285,5 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         msgpack.decode(verdicts, type=tuple[NodeVerdict, ...]) if verdicts else (),
         bool(is_delayed),
         intent and decode(intent, SignedMessage),
+        OpenRequest(*request) if request[0] and raw else None,
     )

@@ -351,12 +351,12 @@ class PaymentState:
     def to_close(self) -> list[bytes]:
         """Return the ids of the open requests whose signature is no longer wanted."""
         return [
-            attempt.request.id
+            request.id
             for payment in self.driven
             for attempt in payment.attempts
-            if attempt.request is not None
-            and attempt.request.expires_ms > self.now_ms
-            and (attempt not in self.intended(payment) or self.status(payment) not in HOLDING)
+            if (request := attempt.request or attempt.leftover) is not None
+            and request.expires_ms > self.now_ms
+            and (attempt.raw or attempt not in self.intended(payment) or self.status(payment) not in HOLDING)
         ]
 
     def due_stop(self, payment: Payment) -> StopRecord | None:

@@ -146,6 +146,7 @@ class Attempt:
         checked: names the chain backend and the tip at the latest broadcast.
         is_delayed: a node's policy has made its request wait.
         intent: the signed intent that its request carries, if any.
+        leftover: a request that is still open although another one got the signature.
     """
 
     record: AttemptRecord
@@ -160,6 +161,7 @@ class Attempt:
     verdicts: tuple[NodeVerdict, ...] = ()
     is_delayed: bool = False
     intent: SignedMessage | None = None
+    leftover: OpenRequest | None = None
 
     @property
     def txid(self) -> bytes:

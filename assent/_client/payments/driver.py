@@ -79,10 +79,12 @@ class Driver:
             state = refresh(self.wallet.ledger, payment_id)
             self.request(state, state.payments[payment_id])
         finally:
-            refresh(self.wallet.ledger)
+            state = refresh(self.wallet.ledger)
+        if state.to_close():
+            self.close_requests()
 
     def close_requests(self) -> None:
-        """Close the requests of all stopped payments and superseded attempts."""
+        """Close the requests of all stopped payments, and of superseded or signed attempts."""
         closed: list[bytes] = []
         # A delayed attempt has two open requests, and shows the older one only once the newer is closed.
         while request_ids := [i for i in refresh(self.wallet.ledger).to_close() if i not in closed]:

@@ -135,7 +135,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             key = same if ticket.state is State.OPEN else ticket.request_id
             if ticket.expires_at_ms >= latest.get(key, ticket).expires_at_ms:
                 latest[key] = ticket
-        return list(latest.values())
+        return [ticket for ticket in latest.values() if not self._was_signed_since(ticket)]
+
+    def _was_signed_since(self, ticket: Ticket) -> bool:
+        """Return True if an open, delayed request's transaction was signed under a later request."""
+        spend_id = b"" if ticket.judged is None else ticket.judged.spend_id
+        is_delayed = ticket.state is State.OPEN and self._waits.start_of(spend_id, ticket) is not None
+        later = (item for item in self.ended.values() if item.made_at_ms >= ticket.made_at_ms)
+        return is_delayed and any(item.final and item.spend_id == spend_id for item in later)
 
     def knows_spend(self, spend_ids: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
         """Return True if this node received a request with one of these spend ids, whatever its verdict."""

@@ -134,7 +134,9 @@ class OfflineHandler(Part):
         return [job for job in jobs if asker in {job.subject.client, *job.nodes}]
 
     def _listed(self, message: Message) -> tuple[bytes, ...]:
-        return tuple(job.request_id for job in self._open(message))[-MAX_LISTED:]
+        """Return the requests to offer: the newest of those that one client made for one PSBT."""
+        newest = {(job.client, job.subject.psbt_id): job.request_id for job in self._open(message)}
+        return tuple(newest.values())[-MAX_LISTED:]
 
     def _round_trip(self, job: Job) -> RoundTrip:
         return self._round_trips.setdefault(job.request_id, RoundTrip(job))
