@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from contextlib import closing
+from contextlib import chdir, closing
 
 import pytest
 from e2e.joined import FRIEND, Devices
@@ -31,7 +31,7 @@ def changes(devices: Devices) -> list[dict[str, object]]:
 
 
 def test_a_postponed_consent_is_given_or_refused_in_the_inbox(tmp_path):
-    with closing(Devices(tmp_path)) as devices:
+    with closing(Devices(tmp_path)) as devices, chdir(tmp_path):
         safe, file = Safe(devices), tmp_path / "home.yaml"
         joins(safe)
         assert "nothing waits for you" in typed(devices, "offline", "pending")
