@@ -33,10 +33,11 @@ from cluster.protocol.members.describing import summary
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage, Verdict
 from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome, Reserved
 from cluster.protocol.requests.drills import proves_alone
+from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 
 __all__ = [
@@ -201,7 +202,7 @@ def import_answer(
     ):
         reply = BundleReply(Outcome.NONCES_LOST)
     if reply.outcome is not Outcome.TAKEN:
-        raise _import_error(reply, relay, header.request_id)
+        raise _import_error(reply, relay, header.request_id, answer.verdict)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
         return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, messages))
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
@@ -304,12 +305,17 @@ def _has_nonces(report: Message) -> bool:
     return isinstance(report.body, Reserved) and report.body.entry is not None
 
 
-def _import_error(reply: BundleReply, relay: Relay, request_id: bytes) -> ClusterError:
+def _import_error(
+    reply: BundleReply, relay: Relay, request_id: bytes, verdict: SignedMessage | None
+) -> ClusterError:
     error = bundle_error(reply, relay.roster, is_import=True)
     if reply.outcome is not Outcome.REFUSED:
         return error
     cancel = f"`assent cancel {request_id.hex()[:16]}`"
-    return Refused(f"{error}; if the payment still waits, {cancel} ends it and frees its coins")
+    said, text = None if verdict is None else open_inner(verdict, Kind.VERDICT), str(error)
+    if said is not None and isinstance(said.body, Verdict) and is_owners_refusal(said.body):
+        text = f"{relay.roster.name_of(said.header.sender)} did not sign, because its owner refused"
+    return Refused(f"{text}; if the payment still waits, {cancel} ends it and frees its coins")
 
 
 def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:
