@@ -119,6 +119,15 @@ def answer(call: Call, reply: Reply) -> None:
             f" (offline export {entry.id[:16]})" if isinstance(entry, RequestShown) else ""
         )
         output.talk(f"The other devices do not know this yet. To tell them, {how}.", Level.WARNING)
+    elif not approved:
+        copy = (
+            "" if reply.out else f"copy {one_line(str(Path(str(facts['file'])).absolute()))} to the drive, "
+        )
+        output.talk(
+            f"For the other devices, this counts only once it is imported: {copy}carry the drive back, "
+            "and run `assent offline import FOLDER` there.",
+            Level.WARNING,
+        )
 
 
 def _read_again(call: Call, seed: Seed, file: Path, *, rejects: bool) -> BundleResult:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from functools import partial
 from pathlib import Path
 
@@ -95,7 +96,7 @@ def sign(
         proposal = policy_proposal(texts, str(policy))
         warn_of_pitfalls(datadir, texts, call.output.report)
     payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network) if payee_files else ()
-    wishes = RunOptions(proposal, pool or 0, older, payees)
+    wishes = RunOptions(proposal, pool or 0, older, payees, folder=_advised_folder(taking, giving))
     if (folder := folder_of_bundles(call, taking)) is None:
         _read_and_answer(call, taking, giving, wishes)
         return
@@ -137,6 +138,12 @@ def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) 
         FolderJoining(call, folder, kdf_memory).run()
     else:
         _read_and_answer(call, taking, giving, RunOptions(is_joining=True), kdf_memory)
+
+
+def _advised_folder(taking: Taking, giving: Giving) -> str:
+    """Return the folder in which the owner carries files, as a shell word, or a placeholder if none is known."""
+    path = giving.out or next((source for source in taking.sources if source.exists()), None)
+    return "FOLDER" if path is None else shlex.quote(str(path if path.is_dir() else path.parent))
 
 
 def _read_and_answer(
@@ -182,12 +189,13 @@ def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, o
         "addresses": result.first_addresses,
     }
     if result.answer is None:
-        output.talk("There is nothing to carry back.")
+        unless = "" if result.first_addresses else ", unless you now run `assent refuse`"
+        output.talk(f"There is nothing to carry back{unless}.")
     else:
         if result.state == "signed":
             output.talk("Signed.", Level.APPROVAL)
         output.talk("Next, take the answer to an online device and run: assent offline import")
-        if result.request_id != NO_ID and giving.out is not None and giving.out.is_dir():
+        if result.state in ("signed", "refused") and giving.out is not None and giving.out.is_dir():
             output.talk("A command that waits there for this drive imports it by itself.")
         suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
         facts |= give(

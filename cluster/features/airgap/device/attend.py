@@ -45,6 +45,8 @@ class RunOptions:
     payees: PayeeLists = NO_PAYEES
     is_joining: bool = False
     """True to complete a new wallet as soon as this device has every acknowledgement."""
+    folder: str = "FOLDER"
+    """The folder on the owner's drive, quoted for the commands that the screen advises."""
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
@@ -65,7 +67,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         warn_of_freezes(run, owner)
         _receive(run, owner)
         _advance_keygen(run, owner, is_joining=options.is_joining)
-        changes.advance_changes(run, owner)
+        changes.advance_changes(run, owner, options.folder)
         if run.brought.header.request_id == NO_ID:
             _advance_policies(run, owner, options.payees)
         else:

@@ -29,7 +29,7 @@ from cluster.signer.peers.ages import witnessed_age
 from policy.profile.wording import remaining
 
 
-def advance_changes(run: OfflineRun, owner: Owner) -> None:
+def advance_changes(run: OfflineRun, owner: Owner, folder: str) -> None:
     """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
     changes = run.node.policies.own
     has_payment = run.brought.header.request_id != NO_ID
@@ -56,12 +56,12 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
             )
         else:
             _warn_of_silent_nodes(run, pending, owner)
-    _show_peer_changes(run, owner, will_ask=not has_payment)
+    _show_peer_changes(run, owner, folder, will_ask=not has_payment)
     if not has_payment:
         _advance_payees(run, owner)
 
 
-def _show_peer_changes(run: OfflineRun, owner: Owner, *, will_ask: bool) -> None:
+def _show_peer_changes(run: OfflineRun, owner: Owner, folder: str, *, will_ask: bool) -> None:
     """Show the other nodes' looser policies that wait, except those about which this run `will_ask` the owner."""
     for change in changes_shown(run.node, run.premises.judge.budget_time(run.now)):
         can, short = change.can or (), change.id[:16]
@@ -74,7 +74,10 @@ def _show_peer_changes(run: OfflineRun, owner: Owner, *, will_ask: bool) -> None
         if "consent" in can:
             lines.append(f"it needs your consent: `assent approve {short}`")
         if "cancel" in can:
-            lines.append(f"to stop it: run `assent refuse {short}` here, and import that answer before then")
+            lines.append(f"to stop it: run `assent refuse {short} --out {folder}` here")
+            lines.append(
+                "that counts only once an online device imports its answer, so carry it back in time"
+            )
         owner.tell("\nWARNING: " + "\n  ".join(map(one_line, (*lines, *cancel_lines(change)))))
 
 
