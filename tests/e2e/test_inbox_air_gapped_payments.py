@@ -77,8 +77,9 @@ def test_a_refusal_in_the_inbox_reaches_the_online_nodes(safe):
     assert at.see("assent pending|does not match")[0] == "assent pending" and at.end() == 4
     screen = typed(devices, "offline", "refuse", request)
     assert "can still sign this payment" in screen and "because you rejected it" in screen
+    assert f"copy {devices.root}/from-offline-{request[:8]}.bundle to the drive" in screen
     done = devices.run("home", "offline", "import", f"from-offline-{request[:8]}.bundle")
-    assert done.returncode == 4 and "offline did not sign" in done.stderr
+    assert done.returncode == 4 and "offline did not sign, because its owner refused" in done.stderr
     assert "nothing waits for you" in typed(devices, "offline", "pending")
     at_home(safe, "cancel")
 
@@ -122,13 +123,20 @@ def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_sa
     at.answer("The amount: ", "no")
     assert at.end() == 4
     for screen in (at.screen, typed(devices, "offline", "pending")):
-        assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}`", screen), screen
-    typed(devices, "offline", "refuse", change)
+        assert re.search(f"(?s){FRIEND}.*{DATE}.*`assent refuse {change}[` ]", screen), screen
+    assert f"`assent refuse {change} --out {devices.root}`" in at.screen
+    (stick := devices.root / "stick").mkdir()
+    (stick / "to-offline.bundle").write_bytes(Path(safe.there).read_bytes())
+    assert "no answer yet" in devices.run("home", "offline", "import", str(stick)).stderr
+    screen = typed(devices, "offline", "refuse", change, "--out", str(stick))
+    assert "only once it is imported" in screen and "by itself" not in screen
     assert "home has not confirmed" in typed(devices, "offline", "pending")
-    assert (
-        "passed on your cancellation"
-        in devices.run("home", "offline", "import", f"from-offline-{change[:8]}.bundle").stderr
-    )
+    (stick / "a-damaged.bundle").write_bytes(b"cut")
+    (stick / "a-refusal.bundle").write_bytes(Path(safe.back).read_bytes())
+    done = devices.run("home", "offline", "import", str(stick), "--json")
+    assert done.returncode == 4 and "passed on your cancellation" in done.stderr, done.stderr
+    refusal, cancellation = (answer["result"] for answer in json.loads(done.stdout)["answers"])
+    assert (refusal["error"]["exit_code"], cancellation["state"]) == (4, "taken")
     assert change not in devices.run("home", "pending", "--json").stdout
     round_trip(safe)
     assert change not in typed(devices, "offline", "pending")

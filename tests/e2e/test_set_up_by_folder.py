@@ -48,7 +48,14 @@ def test_three_commands_and_twelve_crossings_make_the_wallet(walk):
     starts(walk)
     walk.introduces()
     walk.brings_codes(walk.types_online(*walk.brings_plan(), "home", "phone"))
+    walk.carries(*range(7, 12))
+    walk.awaits(12)
+    last = (walk.stick.path / BACK).read_bytes()
     address = walk.makes_key()
+    assert not list(walk.stick.path.iterdir())
+    (walk.stick.path / BACK).write_bytes(last)
+    again = walk.devices.run("home", "offline", "import", walk.stick.at_home)
+    assert "old answer" in again.stdout and not (walk.stick.path / THERE).exists(), again.stderr
     walk.devices.typed["phone"].see(address)
     screens = walk.home.screen + walk.signer.screen
     assert walk.stick.crossings == len(re.findall("carry the drive", screens)) == 12

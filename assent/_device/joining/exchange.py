@@ -19,9 +19,10 @@ from cluster.features.airgap.device.envelope import (
 from cluster.features.airgap.protocol.bundles import read_answer
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.offline import BundleAsk
 
-__all__ = ["Exchange", "SetUpExchange", "after_online_nodes", "foreign_answer"]
+__all__ = ["Exchange", "SetUpExchange", "after_online_nodes", "is_from_ended_set_up", "foreign_answer"]
 
 _ONLINE_S = 5.0
 
@@ -100,6 +101,15 @@ class SetUpExchange:
 
     def _export(self, name: str) -> ExportedBundle:
         return export_bundle(Relay.through_node(self._datadir), [name], "", drill=False)
+
+
+def is_from_ended_set_up(relay: Relay, answer: SignedMessage) -> bool:
+    """Return True if this is a signer's last answer of a set-up, and the wallet is already complete here."""
+    with suppress(BadMessage):
+        headers = (message.header for message in read_answer(answer, relay.roster)[2])
+        acknowledged = {header.wallet_id for header in headers if header.kind is Kind.RECOVERY_ACK}
+        return is_last_answer(answer) and acknowledged <= {wallet.wallet_id for wallet in relay.wallets()}
+    return False
 
 
 def after_online_nodes(relay: Relay, bundle: ExportedBundle) -> ExportedBundle:

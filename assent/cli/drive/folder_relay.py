@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from threading import Event, Thread
 
@@ -100,6 +101,12 @@ class FolderRelay:
             self._talk(
                 f"Keep this running there, with that device's path to the folder: {command}", Level.INFO
             )
+
+    def remove_files(self, name: str) -> None:
+        """Delete the bundle and the answer of a signer whose set-up is over."""
+        for start in ("to", "from"):
+            with suppress(OSError):
+                (self.folder.path / f"{start}-{name}.bundle").unlink()
 
     def _run(self, exchange: Exchange) -> None:
         while not self._stop.is_set():

@@ -51,15 +51,19 @@ class FolderOwner(TerminalOwner):
                 self._call.output.report(event)
 
     def finish(self) -> None:
-        """Write a last bundle for each signer that has not shown the first address."""
+        """Write a last bundle for each signer that has not shown the first address, and delete the others' files."""
         exchange = self._begin()
         self._call.output.interruption_advice = advice = (
             "the wallet is made; if a signer has not shown its address, carry it one `assent offline export`"
         )
         try:
             self.relay.read_answers(exchange)
-            for name, bundle in exchange.finish().items():
-                self.relay.write(name, bundle)
+            last = exchange.finish()
+            for name in exchange.signers():
+                if name in last:
+                    self.relay.write(name, last[name])
+                else:
+                    self.relay.remove_files(name)
         except ClusterError:
             self._talk(advice, Level.WARNING)
 

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
+from msgspec.structs import replace
 
 from assent._client.airgap.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
-from assent._device.joining.exchange import after_online_nodes
+from assent._device.joining.exchange import after_online_nodes, is_from_ended_set_up
 from assent._device.joining.steps import is_last_answer
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.exporting import check_request_wanted, give_bundle
+from assent.cli.offline.from_folder import answers_in, folder_of_bundles
+from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
-from cluster.errors import UsageError
+from assent.cli.output import Facts, Output, report_error
+from cluster.errors import ClusterError, UsageError, one_line
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
+    Content,
     NewcomerEnvelope,
     ParticipantEnvelope,
     unwrap,
@@ -34,15 +41,60 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
     Run this on an online device. SOURCE is the file that the signer wrote, or images of its QR codes. Without
     SOURCE, paste the answer as text. Importing an answer twice is harmless.
 
+    SOURCE may also be a folder. The command then imports every answer in it, and fails if any of them fails.
+
     Creating a wallet takes several exchanges with the signer. In that case, this command outputs the next
     bundle (a file or QR codes) to carry to the signer.
 
     \b
     Examples:
-      assent offline import /media/usb/from-cold-3fa85f64.bundle
+      assent offline import /media/usb
       assent offline import --camera
     """
-    match unwrap(take(call, taking)):
+    if (folder := folder_of_bundles(call, taking)) is None:
+        _take(call, giving, unwrap(take(call, taking)))
+    else:
+        _take_all(OnePassphrase.of(call), Giving(folder) if giving == Giving() else giving, folder)
+
+
+class _FileOutput(Output):
+    """The output for one of a folder's answers, which keeps its JSON result for the command's own."""
+
+    facts: Facts | None = None
+
+    def give(self, facts: Facts, text: str) -> None:
+        """Keep the result, and print it only as text."""
+        self.facts = facts
+        if not self.as_json:
+            super().give(facts, text)
+
+
+def _take_all(call: Call, giving: Giving, folder: Path) -> None:
+    """Import each answer, so that an old or foreign one cannot hold back a refusal. Exit as the first failure."""
+    answers = answers_in(call, folder)
+    results: list[Facts] = []
+    failed: dict[str, ClusterError] = {}
+    for file, content in answers.items():
+        output = _FileOutput(as_json=call.output.as_json, verbose=call.output.verbose)
+        output.talk(f"Importing {one_line(str(file))}")
+        try:
+            _take(replace(call, output=output), giving, content)
+        except ClusterError as error:
+            if len(answers) == 1:
+                raise
+            report_error(output, error)
+            failed[file.name] = error
+        results.append({"file": str(file), "result": output.facts})
+    for first in failed.values():
+        tally = f"{len(answers) - len(failed)} of {len(answers)} answers succeeded"
+        first.args = (one_line(f"{tally}; see above for {', '.join(failed)}, and delete any that is old"),)
+        first.facts = {"answers": results}
+        raise first
+    call.output.give({"answers": results}, "")
+
+
+def _take(call: Call, giving: Giving, content: Content) -> None:
+    match content:
         case AnswerEnvelope(answer=answer):
             _import(call, giving, answer)
         case ParticipantEnvelope(said=reply):
@@ -75,6 +127,12 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
     request_id = answered_request(answer)
     was_broadcast = request_id is not None and check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
+        # A script that repeats its last import still gets the last bundle.
+        is_script = call.output.as_json or giving.text or (giving.out is not None and not giving.out.is_dir())
+        if not is_script and is_from_ended_set_up(relay, answer):
+            text = "this is an old answer from the set-up, which is over; nothing was imported, so delete it"
+            call.output.give({}, text)
+            return
         result = import_answer(relay, answer, call.output.report)
         if isinstance(result, ExportedBundle):
             result = after_online_nodes(relay, result)

@@ -207,8 +207,10 @@ def _files(source: Path) -> list[Path]:
     # Skip hidden files: macOS writes a `._NAME` companion for each file on a USB drive.
     pictures = [file for file in source.glob("[!.]*") if file.suffix.lower() in camera.SUFFIXES]
     if not pictures:
-        raise UsageError(
-            f"{source}: the folder has no PNG, JPEG or WebP images; give the path of the bundle file",
-            code="no-images",
+        fault = (
+            "give the path of one bundle file in this folder"
+            if any(source.glob("[!.]*.bundle"))
+            else "it has no bundle or QR image; check the drive, or write one there on the other device with --out"
         )
+        raise UsageError(f"{source}: {fault}", code="no-images")
     return sorted(pictures)

@@ -91,7 +91,7 @@ def test_a_pulled_stick_keeps_the_older_bundle(monkeypatch):
         ("in --camera notes", 2, "not both"),
         ("gone", 3, "no such file"),
         ("notes", 2, "notes: no bundle"),
-        ("empty", 2, "no PNG"),
+        ("empty", 2, "no bundle or QR image"),
         ("torn.png", 2, "torn.png: cannot decode this image"),
         ("--camera gone", 3, "no such camera"),
         ("--camera notes", 3, "cannot open the camera"),
