@@ -63,7 +63,8 @@ def roles_beyond_budget(profile: Profile, facts: Facts) -> set[str]:
         role
         for layer, tier in _matching(profile, facts)
         if tier is not layer.tiers[-1] and any(isinstance(clause.value, Velocity) for clause in tier.clauses)
-        for role in layer.tiers[layer.tiers.index(tier) + 1].quorum.roles
+        if (quorum := layer.tiers[layer.tiers.index(tier) + 1].quorum) is not None
+        for role in quorum.roles
     }
 
 

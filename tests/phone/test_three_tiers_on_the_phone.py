@@ -144,6 +144,8 @@ def test_on_the_second_day_a_request_needs_neither_the_number_nor_the_signer(tie
 
 def test_the_preview_and_the_limits_say_that_another_device_may_have_used_up_its_budget(tiers, looked):
     phone, worker = tiers
+    assert "may have to sign" not in preview(phone, 10_000)
+    load(phone, worker)
     assert "If another has used up its limit, “node2” may have to sign" in preview(phone, 2_000_000)
     looked(phone, "tiers-preview-larger")
     load(phone, worker)
