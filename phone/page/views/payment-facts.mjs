@@ -93,7 +93,7 @@ export async function paymentFacts(app, args) {
     invoice: invoiceOf(app, found),
     isLive,
     stage: stageOf({ ...found, payment, isAsked }),
-    answers: isBehind ? undefined : (!isLive && reported) || (request && (await answersTo(app, request))) || reported,
+    answers: isBehind ? undefined : ((!isLive || payment?.reason === "refused") && reported) || (request && (await answersTo(app, request))) || reported,
     asker: payment?.device || (request && asker(request.client)),
     createdMs: payment?.created_ms,
     deadlineMs: payment?.deadline_ms ?? request?.expires_at_ms,

@@ -31,7 +31,7 @@ const REFUSALS = {
 };
 
 // A device that waits for another refuses once that one has, even if its own owner approved.
-export const followsRefusal = ({ decision, codes = [] }) => decision === "refuse" && codes.length > 0 && codes.every((code) => REFUSALS.following.test(code));
+export const followsRefusal = ({ decision, codes = [] }) => decision === "refuse" && codes.some((code) => REFUSALS.following.test(code)) && !codes.includes("policy-owner-no");
 
 // A device also refuses on a treasurer's word, or because it is frozen.
 export function whyOthersRefused(verdicts) {
