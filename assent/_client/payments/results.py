@@ -201,7 +201,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
     elif status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
-        explanation = RULED_OUT if reason is StopReason.CONFLICT else f"{explanation}; {RULED_OUT}"
+        says_no_more = reason is StopReason.CONFLICT and not (stop and stop.detail)
+        explanation = RULED_OUT if says_no_more else f"{explanation}; {RULED_OUT}"
     elif state.needs_intent(payment):
         explanation = NEEDS_INTENT
     elif unsigned is not None and request is not None:
