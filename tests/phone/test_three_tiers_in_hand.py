@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import time
 from contextlib import ExitStack, closing
 
 import pytest
@@ -190,8 +191,9 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     looked(phone, "tiers-loosening")
     assert not reader.left
 
+    until = f"{time.gmtime().tm_year + 1}-12-31"
     grant = reader.runs(
-        "home", "grant", "make", "--to", FRIEND, "--sum", "0.01btc", "--until", "2099-01-01", "--payments=2"
+        "home", "grant", "make", "--to", FRIEND, "--sum", "0.01btc", "--until", until, "--payments=2"
     )
     grant.see("no quorum can use this grant unattended")
 

@@ -27,17 +27,10 @@ _QUIET_TRIES = 40
 """How often an error may recur before it is shown. Processes are unreachable for a while as they start."""
 
 
-def _checked(context: click.Context, option: click.Parameter, folder: Path | None) -> Path | None:
-    if folder is not None:
-        removable_media.check_folder(folder)
-    return folder
-
-
 out_option = click.option(
     "--out",
     type=click.Path(path_type=Path),
     metavar="FOLDER",
-    callback=_checked,
     help="Folder on the drive that you carry to the air-gapped signer. The command writes each bundle there, and "
     "waits for each answer (default: use `assent offline export` and `import` in another terminal).",
 )
@@ -51,6 +44,7 @@ class FolderRelay:
     """Writes each signer's next bundle as `to-NAME.bundle`, and passes on the answers in `from-*.bundle`."""
 
     def __init__(self, path: Path, talk: Callable[[str, Level], None]) -> None:
+        removable_media.check_folder(path)
         self.folder, self._talk = Folder(path, talk, self._pause), talk
         self._stop = Event()
         self._thread: Thread | None = None

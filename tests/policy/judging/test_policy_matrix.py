@@ -101,16 +101,16 @@ PERSONAL_LISTED_FRESH = """
 PERSONAL_LISTED_SPENT = """
             999  refuse fee-share     refuse fee-share     refuse dust
          10_000  approve tier         ask ask              refuse fee-share
-        100_000  approve tier         ask ask              refuse velocity-count
-      1_000_000  approve tier         ask ask              refuse velocity-count
-      1_000_001  approve tier         ask ask              refuse velocity-count
-      5_000_000  approve tier         ask ask              refuse velocity-count
-     10_000_000  wait wait            ask ask              refuse velocity-count
-     10_000_001  wait wait            refuse deny          refuse velocity-count
-     50_000_000  refuse tier-velocity refuse deny          refuse velocity-count
-    100_000_000  refuse tier-velocity refuse deny          refuse velocity-count
-    100_000_001  refuse tier-sent     refuse deny          refuse velocity-count
- 30_000_000_000  refuse tier-sent     refuse deny          refuse velocity-count
+        100_000  approve tier         ask ask              ask ask
+      1_000_000  approve tier         ask ask              ask ask
+      1_000_001  approve tier         ask ask              ask ask
+      5_000_000  approve tier         ask ask              ask ask
+     10_000_000  wait wait            ask ask              ask ask
+     10_000_001  wait wait            refuse deny          ask ask
+     50_000_000  refuse tier-velocity refuse deny          ask ask
+    100_000_000  refuse tier-velocity refuse deny          ask ask
+    100_000_001  refuse tier-sent     refuse deny          refuse tier-sent
+ 30_000_000_000  refuse tier-sent     refuse deny          refuse tier-sent
 """
 
 PERSONAL_STRANGER_FRESH = """
@@ -131,16 +131,16 @@ PERSONAL_STRANGER_FRESH = """
 PERSONAL_STRANGER_SPENT = """
             999  refuse fee-share     refuse fee-share     refuse dust
          10_000  ask ask              ask ask              refuse fee-share
-        100_000  ask ask              ask ask              refuse velocity-count
-      1_000_000  ask ask              ask ask              refuse velocity-count
-      1_000_001  ask ask              ask ask              refuse velocity-count
-      5_000_000  ask ask              ask ask              refuse velocity-count
-     10_000_000  ask ask              ask ask              refuse velocity-count
-     10_000_001  refuse destination   refuse deny          refuse velocity-count
-     50_000_000  refuse destination   refuse deny          refuse velocity-count
-    100_000_000  refuse destination   refuse deny          refuse velocity-count
-    100_000_001  refuse destination   refuse deny          refuse velocity-count
- 30_000_000_000  refuse destination   refuse deny          refuse velocity-count
+        100_000  ask ask              ask ask              ask ask
+      1_000_000  ask ask              ask ask              ask ask
+      1_000_001  ask ask              ask ask              ask ask
+      5_000_000  ask ask              ask ask              ask ask
+     10_000_000  ask ask              ask ask              ask ask
+     10_000_001  refuse destination   refuse deny          refuse destination
+     50_000_000  refuse destination   refuse deny          refuse destination
+    100_000_000  refuse destination   refuse deny          refuse destination
+    100_000_001  refuse destination   refuse deny          refuse destination
+ 30_000_000_000  refuse destination   refuse deny          refuse destination
 """
 
 # The verdicts of the enterprise set: treasury, operations, security, audit, cold.
