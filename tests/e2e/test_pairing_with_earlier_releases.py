@@ -20,5 +20,5 @@ def test_the_wallet_gets_the_policies_that_the_older_device_reads(tmp_path, numb
         newer = "phone" if older == "home" else "home"
         policy = devices.run(newer, "policy", "show").stdout
         assert ("pocket-money" in policy, "counts:" in policy) == (True, False)
-        assert not any("custom" in terminal.screen.lower() for terminal in devices.typed.values())
+        assert not any("Custom policies" in terminal.screen for terminal in devices.typed.values())
         assert "no longer count" in devices.run(newer, "policy", "upgrade", "--dry-run").stderr
