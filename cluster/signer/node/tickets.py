@@ -308,7 +308,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             case PeerRefusedRecord():
                 return self.refusals.is_first(entry) or self.keeps(entry.request_id)
             case RefusalRecord() | ApprovalRecord():
-                return isinstance(entry, RefusalRecord) and self.precedents.refused.needs(entry)
+                return isinstance(entry, RefusalRecord) and self._needs_refusal(entry)
             case SessionRecord() if self.commitments.needs(entry):
                 return True
             case (
@@ -447,6 +447,12 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             ticket.reopened = True
             self.reopen(ticket.request_id)
             self.forgive(ticket.letter.header.sender, ticket.request_id)
+
+    def _needs_refusal(self, entry: RefusalRecord) -> bool:
+        reply = self.answers.get(
+            entry.spend_id
+        )  # an approval stays contested after the refusal is taken back
+        return self.precedents.refused.needs(entry) or (reply is not None and reply.word.is_contested)
 
     def _contest(self, entry: Body, wallet_id: bytes) -> None:
         """Mark the owner's approval if this record says that another node's owner has refused its spend."""
