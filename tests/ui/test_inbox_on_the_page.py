@@ -53,7 +53,8 @@ def test_one_of_two_treasurers_approves_and_only_the_other_is_named(company, ope
     anna.at("payment")
     for page in (anna, opens("office", "Show")):
         page.reads("1 of 2 treasurers; ben must approve. It expires on")
-        assert [text for text in ("vault", "switch", "0 of", "Ask ") if text in page.text] == []
+        shown = page.text
+        assert [text for text in ("vault", "switch", "0 of", "Ask ") if text in shown] == [], shown
     look(anna, "one-of-two")
     anna.press("Overview")
     anna.at("home")
