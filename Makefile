@@ -9,7 +9,7 @@ READY  := .venv/ready-$(ENV_ID)
 PY     := .venv/bin/python
 # Tests start thousands of processes; without byte code each would compile the whole program.
 unexport PYTHONDONTWRITEBYTECODE
-# The official vectors are not ours to commit (docs/test-inputs.md). A clone without them runs its own, and says so.
+# The official vectors are not ours to commit (docs/internals/test-inputs.md). A clone without them runs its own, and says so.
 ifneq ($(wildcard ../shared/vectors/official),)
 VECTORS ?= ../shared/vectors
 else ifndef VECTORS
@@ -23,7 +23,7 @@ TIER ?= quick
 TEST_OPTIONS = $(if $(WORKERS),-n $(WORKERS)) $(if $(PART),--part $(PART)) $(PYTEST_ARGS)
 
 help:
-	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/install.md)"
+	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/guides/install.md)"
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
 	@echo "make test         the quick tests of every package; TIER=ci, all or soak runs more (CONTRIBUTING.md)"
 	@echo "make tiers        measure every test, sort the tests into tiers, and check the lines that TIER=ci reaches"
@@ -183,12 +183,12 @@ lock: $(READY)
 	@$(call user_lock,requirements-camera.lock,--extra camera)
 
 docs: $(READY)
-	@$(PY) -m policy.explaining.reference > docs/policy.md.new && mv docs/policy.md.new docs/policy.md
-	@$(PY) -m tools.messages_doc > docs/messages.md.new && mv docs/messages.md.new docs/messages.md
-	@$(PY) -m tools.commands_doc > docs/commands.md.new && mv docs/commands.md.new docs/commands.md
-	@$(PY) -m tools.config_doc > docs/config.md.new && mv docs/config.md.new docs/config.md
-	@$(PY) -m tools.errors_doc > docs/error-codes.md.new && mv docs/error-codes.md.new docs/error-codes.md
-	@$(PY) -m tools.python_doc > docs/python.md.new && mv docs/python.md.new docs/python.md
+	@$(PY) -m policy.explaining.reference > docs/reference/policy.md.new && mv docs/reference/policy.md.new docs/reference/policy.md
+	@$(PY) -m tools.messages_doc > docs/reference/messages.md.new && mv docs/reference/messages.md.new docs/reference/messages.md
+	@$(PY) -m tools.commands_doc > docs/reference/commands.md.new && mv docs/reference/commands.md.new docs/reference/commands.md
+	@$(PY) -m tools.config_doc > docs/reference/config.md.new && mv docs/reference/config.md.new docs/reference/config.md
+	@$(PY) -m tools.errors_doc > docs/reference/error-codes.md.new && mv docs/reference/error-codes.md.new docs/reference/error-codes.md
+	@$(PY) -m tools.python_doc > docs/reference/python.md.new && mv docs/reference/python.md.new docs/reference/python.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 	@$(PY) -m tools.deploy_units
 

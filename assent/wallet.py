@@ -1,4 +1,4 @@
-"""`assent.Wallet`: one wallet of a client's data directory, for programs. docs/python.md is the guide."""
+"""`assent.Wallet`: one wallet of a client's data directory, for programs. docs/reference/python.md is the guide."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """How the CPU time of `assent pay` and `assent balance` grows with the number of earlier payments.
 
-docs/performance.md says how the history is made. `ASSENT_BENCH_PAYMENTS` sets its length.
+docs/internals/performance.md says how the history is made. `ASSENT_BENCH_PAYMENTS` sets its length.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Generate docs/commands.md from the commands' help (`make docs`)."""
+"""Generate docs/reference/commands.md from the commands' help (`make docs`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Generate docs/config.md, the reference of config.yaml and service.yaml (`make docs`).
+"""Generate docs/reference/config.md, the reference of config.yaml and service.yaml (`make docs`).
 
 A test checks that these keys are exactly the ones that the parsers accept, and that the examples parse.
 """
@@ -48,7 +48,7 @@ SECTIONS = {
             "network": (_REQUIRED, "The Bitcoin network. It must match the directory's name."),
             "allow_mainnet": (
                 "`false`",
-                "Must be `true` to run on mainnet. Read the [threats](threats.md) first.",
+                "Must be `true` to run on mainnet. Read the [threats](../security/threats.md) first.",
             ),
             "bind": (
                 "the public address",
@@ -69,7 +69,7 @@ SECTIONS = {
             ),
             "oracle": (
                 "`false`",
-                "Node: be a [UTXO oracle](howto/run-an-oracle.md) for the other nodes. It needs `chain`.",
+                "Node: be a [UTXO oracle](../guides/run-an-oracle.md) for the other nodes. It needs `chain`.",
             ),
             "oracle_from": (
                 "before the oldest wallet",
@@ -92,7 +92,7 @@ SECTIONS = {
             "anchor": (
                 "none",
                 "Node: absolute path of a file, best on another disk, with which the node detects a "
-                "[rollback](design/rollback.md) without asking its peers.",
+                "[rollback](../internals/rollback.md) without asking its peers.",
             ),
             "chain": ("public peers; none for a node's policy", "The [chain backends](#chain)."),
             "state_store": ("none", "Node: the [state store](#state_store)."),
@@ -225,7 +225,7 @@ SERVICE_SECTIONS = {
     ),
     "webhooks": Section(
         "webhooks",
-        "The endpoints that [receive events](howto/webhooks.md). `assent service configure --webhook URL` adds one.",
+        "The endpoints that [receive events](../guides/webhooks.md). `assent service configure --webhook URL` adds one.",
         {
             "url": (_REQUIRED, "Where to post. Quote it if it has a `?`."),
             "secret": (_REQUIRED, "`whsec_` and at least 24 random bytes in base64."),
@@ -238,7 +238,7 @@ SERVICE_SECTIONS = {
     ),
     "notify": Section(
         "notify",
-        "Who is [told when a payment needs a reply](howto/webhooks.md#notify-approvers). "
+        "Who is [told when a payment needs a reply](../guides/webhooks.md#notify-approvers). "
         "Each entry has either `ntfy` or `command`.",
         {
             "ntfy": ("none", "The URL of an ntfy topic."),

@@ -1,4 +1,4 @@
-"""Generate docs/error-codes.md from the codes that the source raises (`make docs`)."""
+"""Generate docs/reference/error-codes.md from the codes that the source raises (`make docs`)."""
 
 from __future__ import annotations
 

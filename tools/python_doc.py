@@ -1,4 +1,4 @@
-"""Generate the reference at the end of docs/python.md from the API. The guide above it is written by hand."""
+"""Generate the reference at the end of docs/reference/python.md from the API. The guide above it is written by hand."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import assent
 
-_PAGE = Path(__file__).resolve().parents[1] / "docs" / "python.md"
+_PAGE = Path(__file__).resolve().parents[1] / "docs/reference/python.md"
 _HEADING = "## Reference\n"
 
 

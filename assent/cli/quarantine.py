@@ -26,7 +26,7 @@ _PEER_WARNING = (
 )
 
 _SET_AN_ANCHOR = (
-    "    for next time: an anchor, and it starts alone (`anchor:` in config.yaml, docs/howto/run-a-node.md)"
+    "    for next time: an anchor, and it starts alone (`anchor:` in config.yaml, docs/guides/run-a-node.md)"
 )
 
 _NO_WRONG_CLOCKS: Mapping[str, int] = {}
@@ -97,7 +97,7 @@ def head_lines(
     if rollback is not None:
         rows.append(
             f"  QUARANTINE: {rollback.records_here} records are here, and {rollback.seen_by} knows of "
-            f"{rollback.records_seen}: an older copy, so nothing is signed (docs/howto/a-restored-disk.md)"
+            f"{rollback.records_seen}: an older copy, so nothing is signed (docs/guides/a-restored-disk.md)"
         )
     elif not heads.settled and (clock_off_ms or wrong_clocks.keys() & set(heads.waits_of)):
         rows.append(

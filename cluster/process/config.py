@@ -126,7 +126,7 @@ def write_config(config: Config) -> bytes:
     ]
     if config.network == "mainnet":
         lines += [
-            "# Mainnet uses real money. Read docs/threats.md, then set this to true.",
+            "# Mainnet uses real money. Read docs/security/threats.md, then set this to true.",
             f"allow_mainnet: {str(config.allow_mainnet).lower()}",
         ]
     if config.member_listen:
@@ -172,7 +172,7 @@ def write_config(config: Config) -> bytes:
         ]
     if config.door is not None:
         lines += [
-            "# The gateway through which phones reach this coordinator (docs/howto/on-a-phone.md).",
+            "# The gateway through which phones reach this coordinator (docs/guides/on-a-phone.md).",
             *write_gateway(config.door),
         ]
     if config.tell:
@@ -182,7 +182,7 @@ def write_config(config: Config) -> bytes:
         ]
     if config.role == "node":
         lines += [
-            "# A file that detects a rollback of the records, best on another disk (docs/howto/a-restored-disk.md).",
+            "# A file that detects a rollback of the records, best on another disk (docs/guides/a-restored-disk.md).",
             f'anchor: "{quoted(config.anchor)}"' if config.anchor else "# anchor: /media/key/assent.anchor",
         ]
     return "\n".join([*lines, ""]).encode()

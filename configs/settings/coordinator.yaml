@@ -18,7 +18,7 @@ oracles: ["tcp://192.168.1.5:7714"]
 # Where Lightning peers can connect, if this coordinator hosts a channel wallet. Without it, the host only dials out.
 lightning_listen: 0.0.0.0:9735
 
-# The gateway that phones connect to (docs/howto/on-a-phone.md). It is off without this section.
+# The gateway that phones connect to (docs/guides/on-a-phone.md). It is off without this section.
 door:
   listen: 127.0.0.1:7712        # any address other than loopback needs `certificate` and `key`
   address: home.example:443     # the address that phones use, if it differs from `listen`

@@ -13,7 +13,7 @@ http:
 batch_every: 60s                # how long they are collected, from 1s to 12h
 batch_size: 100                 # the most outputs in one, up to 2000; keep it below `max_outputs` of the policies
 
-# Endpoints that receive signed events (docs/howto/webhooks.md).
+# Endpoints that receive signed events (docs/guides/webhooks.md).
 # Each needs a secret of its own: `assent service configure --webhook URL` adds an entry with a new one.
 webhooks:
   - url: https://shop.example/hooks

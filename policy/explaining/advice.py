@@ -360,7 +360,7 @@ ADVICE: dict[str, Advise] = {
     tags.CHAIN_FRESH: _view("check this node's clock, and the oracles' clocks and chain backends"),
     tags.CHAIN_BEHIND: _view("the chain backends behind this node's view must catch up"),
     tags.CHAIN_SLOW: _view("wait for more blocks, and check that the oracles' chain backends have peers"),
-    "policy-swap": _fixed("add `limits.swaps` to the profile (docs/howto/pay-an-invoice.md)"),
+    "policy-swap": _fixed("add `limits.swaps` to the profile (docs/guides/pay-an-invoice.md)"),
     "policy-invoice-form": _fixed("ask the payee for another invoice, and copy it in full"),
     "policy-invoice-network": _fixed("ask the payee for an invoice of this wallet's network"),
     "policy-invoice-signature": _fixed("ask the payee for another invoice"),

@@ -1,4 +1,4 @@
-"""Generates the policy language reference: `python -m policy.explaining.reference > docs/policy.md`."""
+"""Generates the policy language reference: `python -m policy.explaining.reference > docs/reference/policy.md`."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ _CHANGE = (
     ),
     (
         "`payees`",
-        "a list to which [one proposal](howto/allow-a-payee.md) adds a payee on all nodes, after these consents and "
+        "a list to which [one proposal](../guides/allow-a-payee.md) adds a payee on all nodes, after these consents and "
         "the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
         "of tiers may use the list, and a base must have this key too",
     ),

@@ -1,4 +1,4 @@
-"""The fixed prose sections of the generated policy language reference, `docs/policy.md`."""
+"""The fixed prose sections of the generated policy language reference, `docs/reference/policy.md`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ tiers:                           # the first match decides
 HEAD = """\
 Each node has one profile, a YAML file that says which spends the node approves.
 A node judges on its own, using only facts that it can verify, and reports all its reasons.
-`configs/` has examples of every feature, and `docs/howto/` has recipes for common goals.
+`configs/` has examples of every feature, and `docs/guides/` has recipes for common goals.
 
 """
 
@@ -108,7 +108,7 @@ PLACES = """\
 
 - an address of the profile's network, also as a `bitcoin:` URI, or `script:HEX` for an output script;
 - the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
-- `file:staff.csv`: [the payees in a file](howto/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
+- `file:staff.csv`: [the payees in a file](../guides/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
 - `own`: this wallet, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the invoices of this Lightning node; `invoices`: those of any node, unless a list has that name;
@@ -250,7 +250,7 @@ The statements come in the bundle, and on mainnet their tip is at most 4 hours o
 SWAPS = """\
 ## Lightning invoices
 
-An output that is [proven to be a swap](design/swaps.md) counts as a payment to the node that signed the invoice.
+An output that is [proven to be a swap](../internals/swaps.md) counts as a payment to the node that signed the invoice.
 Amount limits, budgets, grants and intents count the full locked amount, and a refund does not restore them.
 `listed_for` requires that the node itself is in a list.
 Without `limits.swaps`, every swap is refused; an extending file can only lower its values.

@@ -62,7 +62,7 @@ def rotate(capacities: Sequence[int], needed: int) -> tuple[int, tuple[tuple[fro
     same signers, so len(capacities) payments suffice.
 
     With n-f honest signers of capacity floor(G * (t-f) / (n-f)) each and t-f needed, T <= G
-    (docs/design/policy.md).
+    (docs/internals/policy.md).
     """
     if needed <= 0:
         raise ValueError("at least one signer is needed")

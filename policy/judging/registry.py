@@ -1,6 +1,6 @@
 """The table of all tags that a reason can cite, with each tag's check, settings and source of facts.
 
-The judge runs the rules in this table, and `docs/policy.md` is generated from it. For each tag, the tests
+The judge runs the rules in this table, and `docs/reference/policy.md` is generated from it. For each tag, the tests
 require one spend that passes and one that is refused with exactly that tag.
 """
 

@@ -1,7 +1,7 @@
 """The baseline rules, which apply to every spend regardless of tiers and approvals.
 
 Each rule yields a finding for each violation, and passes if it yields none. A rule that lacks a fact it needs
-reports that as a finding. A rule's docstring is its entry in `docs/policy.md`, so keep it to one line. The
+reports that as a finding. A rule's docstring is its entry in `docs/reference/policy.md`, so keep it to one line. The
 budget rules are in `policy.judging.velocity`.
 """
 

@@ -15,7 +15,7 @@ from policy.profile.windows import Calendar
 _CLOCK = ("days", "hours", "before", "since")
 
 GET_THE_CHAIN = (
-    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md), "
+    "configure one (`chain` in config.yaml; docs/guides/your-own-node.md), "
     "or name oracles in a `chain:` section of the profile"
 )
 

@@ -179,7 +179,7 @@ def _tags(node: Node | None, known: frozenset[str]) -> tuple[str, ...]:
                 item.line,
                 item.path,
                 f"`{shown(tag, 40)}` is not a registered tag"
-                + (near if "did you mean" in near else "; docs/policy.md lists them"),
+                + (near if "did you mean" in near else "; docs/reference/policy.md lists them"),
             )
         tags.append(tag)
     return tuple(tags)

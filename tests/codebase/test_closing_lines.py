@@ -48,7 +48,7 @@ def test_the_lines_stand_just_before_the_totals(tmp_path, workers):
     *lines, totals = run.stdout.splitlines()[-5:]
     assert lines == [
         "left out: the long settings; run make test TIER=soak",
-        "skipped for missing inputs: real chain data (2), btcd or ElectrumX (1); see docs/test-inputs.md",
+        "skipped for missing inputs: real chain data (2), btcd or ElectrumX (1); see docs/internals/test-inputs.md",
         "skipped until TIER=soak: 1",
         "skipped on this system or for this user: 1; PYTEST_ARGS=-rs lists the reasons",
     ]

@@ -31,7 +31,7 @@ ROOT = Path(__file__).resolve().parents[2]
 FILE = ROOT / "deploy" / "compose.yaml"
 SERVICES = PlainCompose(FILE).services
 SETUP = FILE.with_name("compose-setup").read_text()
-PAGE = (ROOT / "docs" / "howto" / "run-with-compose.md").read_text()
+PAGE = (ROOT / "docs" / "guides" / "run-with-compose.md").read_text()
 NODES = sorted(file.stem for file in (ROOT / "configs" / "enterprise").iterdir() if file.stem != "base")
 CLIENT = shutil.which("docker-compose")
 

@@ -75,7 +75,7 @@ def test_the_memory_limit_fits_the_largest_key_derivation() -> None:
     beside_mib = 512  # the device's coordinator gets its seed from the node's process, and derives none
     wanted = [most_mib, most_mib, most_mib, most_mib + beside_mib]
     assert [settings(unit)["MemoryMax"] for unit in UNITS] == [[f"{mib}M"] for mib in wanted]
-    page = (DEPLOY.parent / "docs" / "howto" / "run-a-node.md").read_text(encoding="utf-8")
+    page = (DEPLOY.parent / "docs" / "guides" / "run-a-node.md").read_text(encoding="utf-8")
     assert f"--memory {most_mib}m --memory-swap {most_mib}m" in page
 
 
@@ -118,7 +118,7 @@ def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -
             for source in (DEPLOY.parent / name for name in sources):
                 (shutil.copytree if source.is_dir() else shutil.copy)(source, workdir / target)
     files = wheel_files(workdir, tmp_path / "from-copies")
-    assert {"assent/shipped/docs/tutorial.md", "assent/shipped/configs/home.yaml"} <= files
+    assert {"assent/shipped/docs/start/tutorial.md", "assent/shipped/configs/home.yaml"} <= files
     assert {
         "assent/shipped/deploy/prometheus/alerts.yml",
         "assent/shipped/deploy/grafana/assent.json",

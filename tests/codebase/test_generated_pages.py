@@ -11,10 +11,10 @@ from tools import commands_doc, config_doc, errors_doc, man_page, python_doc
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
     "assent.1": man_page,
-    "commands.md": commands_doc,
-    "config.md": config_doc,
-    "error-codes.md": errors_doc,
-    "python.md": python_doc,
+    "reference/commands.md": commands_doc,
+    "reference/config.md": config_doc,
+    "reference/error-codes.md": errors_doc,
+    "reference/python.md": python_doc,
 }
 
 

@@ -1,4 +1,4 @@
-"""docs/test-inputs.md names the outside files and programs that the tests really use."""
+"""docs/internals/test-inputs.md names the outside files and programs that the tests really use."""
 
 import re
 from hashlib import sha256
@@ -9,7 +9,7 @@ from conformance.vector_files import OFFICIAL
 from worlds.outside import CHAIN_DATA
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "test-inputs.md").read_text()
+PAGE = (ROOT / "docs/internals/test-inputs.md").read_text()
 
 
 def section(title):

@@ -27,7 +27,7 @@ PRICE_HOSTS = {
     "www.bitstamp.net",
     "blockchain.info",
 }
-PRICE_FILES = {"assent/_client/price/source.py", "docs/howto/prices.md"}
+PRICE_FILES = {"assent/_client/price/source.py", "docs/guides/prices.md"}
 """Only these files may name the price servers, which are contacted only if the owner chooses one."""
 LOCAL = re.compile(
     r"^(localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\]|example\.(com|org|net)|.*\.example|.*\.invalid)$"
@@ -74,7 +74,7 @@ def test_supported_pythons_are_said_once_and_the_same() -> None:
 
 
 def test_the_application_is_not_meant_for_an_index() -> None:
-    # Its packages have plain names; see docs/design/codebase.md.
+    # Its packages have plain names; see docs/internals/codebase.md.
     assert "Private :: Do Not Upload" in PROJECT["project"]["classifiers"]
 
 

@@ -1,4 +1,4 @@
-"""The commands of docs/howto/enterprise-3-of-5.md lead from nothing to mined payments, in both of its ways."""
+"""The commands of docs/guides/enterprise-3-of-5.md lead from nothing to mined payments, in both of its ways."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from worlds.ports import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
-PAGE = REPOSITORY / "docs" / "howto" / "enterprise-3-of-5.md"
+PAGE = REPOSITORY / "docs" / "guides" / "enterprise-3-of-5.md"
 HOUR_S = 3_600
 ID = r"\b([0-9a-f]{64})\b"
 WAITS = 5

@@ -220,7 +220,7 @@ def test_the_api_page_leads_from_it_to_a_mined_payment(ran: Ran, binaries: Path,
     if not (shutil.which("curl") and shutil.which("jq")):
         pytest.skip("needs curl and jq")
     tour = Tour(tmp_path, binaries=binaries)
-    first, rest = "".join(block.text for block in blocks(REPOSITORY / "docs" / "api.md")).split("\n", 1)
+    first, rest = "".join(block.text for block in blocks(REPOSITORY / "docs/reference/api.md")).split("\n", 1)
     assert first == "assent demo --dir demo"
     shutil.copytree(ran.root, tmp_path / "demo")
     printed = run_in_one_shell(

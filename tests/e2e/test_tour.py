@@ -1,4 +1,4 @@
-"""Run every command of docs/manual-setup.md with the installed wheel, and check the results."""
+"""Run every command of docs/start/manual-setup.md with the installed wheel, and check the results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from taproot import read_spend
 # Each block of the page has its own timeout. On a busy machine all of them take longer than a test may.
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
-PAGE = REPOSITORY / "docs" / "manual-setup.md"
+PAGE = REPOSITORY / "docs/start/manual-setup.md"
 
 
 START = next(block for block in blocks(PAGE) if "coordinator run" in block.text)

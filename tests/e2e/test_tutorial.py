@@ -27,7 +27,7 @@ def fixed_lines(text: str) -> set[str]:
 
 
 def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
-    tutorial = (REPOSITORY / "docs" / "tutorial.md").read_text(encoding="utf-8")
+    tutorial = (REPOSITORY / "docs/start/tutorial.md").read_text(encoding="utf-8")
     readme = (REPOSITORY / "README.md").read_text(encoding="utf-8")
     small, large, tiny = (shlex.split(line) for line in typed(tutorial) if re.fullmatch(r"pay .* BTC", line))
 

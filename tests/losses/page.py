@@ -8,12 +8,12 @@ from collections.abc import Sequence
 from e2e.tour import REPOSITORY
 from pages.typed_commands import typed
 
-HOWTO = REPOSITORY / "docs" / "howto"
+GUIDES = REPOSITORY / "docs" / "guides"
 
 
 def section(page: str, title: str) -> str:
     """The one section whose title begins so."""
-    parts = re.split(r"^## ", (HOWTO / f"{page}.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
+    parts = re.split(r"^## ", (GUIDES / f"{page}.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
     [text] = [part for part in parts if part.startswith(title)]
     return text
 
@@ -33,6 +33,6 @@ def policy(page: str, title: str) -> str:
 
 def advice(lost: str) -> str:
     """The one command that the table of losses has in the row that begins so."""
-    table = (HOWTO.parent / "what-can-be-lost.md").read_text(encoding="utf-8")
+    table = (GUIDES / "recover.md").read_text(encoding="utf-8")
     [command] = re.findall(rf"^\| {re.escape(lost)}.*`assent (.*?)`", table, re.MULTILINE)
     return str(command)

@@ -14,7 +14,7 @@ from cluster.features.channels.protocol.host_requests import RecoverChannels, Se
 
 
 def test_every_row_about_channels_names_a_test_that_exists():
-    page = (REPOSITORY / "docs/what-can-be-lost.md").read_text()
+    page = (REPOSITORY / "docs/guides/recover.md").read_text()
     [section] = re.findall(r"^## Lightning channels\n(.*?)^## ", page, re.MULTILINE | re.DOTALL)
     rows = [row for row in section.splitlines() if row.startswith("| ") and not row.endswith("| test |")]
     code = "\n".join(path.read_text() for path in (REPOSITORY / "tests").rglob("test_*.py"))

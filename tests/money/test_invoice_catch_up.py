@@ -1,4 +1,4 @@
-"""A program that follows "Catch up" in docs/events.md credits each invoice once, after a lost database."""
+"""A program that follows "Catch up" in docs/reference/events.md credits each invoice once, after a lost database."""
 
 import re
 from pathlib import Path
@@ -12,7 +12,7 @@ from cluster.errors import StateError
 
 pytestmark = pytest.mark.slow
 
-STEPS = (Path(__file__).parents[2] / "docs/events.md").read_text().partition("## Catch up")[2]
+STEPS = (Path(__file__).parents[2] / "docs/reference/events.md").read_text().partition("## Catch up")[2]
 
 
 def test_the_steps_credit_an_invoice_whose_event_was_lost(tmp_path, monkeypatch, capsys):

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "howto" / "a-rule-on-the-balance.md").read_text()
+PAGE = (ROOT / "docs" / "guides" / "a-rule-on-the-balance.md").read_text()
 
 
 def _blocks(home, office):

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = {name: (ROOT / "docs" / f"{name}.md").read_text() for name in ("architecture", "auditing")}
+PAGES = {name: next(ROOT.glob(f"docs/*/{name}.md")).read_text() for name in ("architecture", "auditing")}
 
 PATH = re.compile(r"`([\w.-]+/[\w./-]*)`")
 DEFINITION = re.compile(r"`([\w.]+)` (?:in |\()`([\w/]+\.py)`")

@@ -6,7 +6,7 @@ from pathlib import Path
 from cluster import errors
 from cluster.protocol.records.table import all_kinds
 
-PAGE = Path(__file__).parents[2].joinpath("docs/compatibility.md").read_text()
+PAGE = Path(__file__).parents[2].joinpath("docs/reference/compatibility.md").read_text()
 
 
 def section(title):

@@ -23,7 +23,7 @@ BTC = 100_000_000
 ANYONE = "a stranger"
 SET_UPS = ("solo", "tiers", "couple", "couple-spare", "company", "drawer")
 """What `assent start` gives the devices."""
-HOWTO = CONFIGS.parent / "docs" / "howto"
+GUIDES = CONFIGS.parent / "docs" / "guides"
 NOTES = {
     "offline limits.velocity": "its owner looks at every single spend",
     "inheritance limits.velocity": "so does this one's",
@@ -139,7 +139,7 @@ def signs(roles: tuple[str, ...], place: str, sats: int) -> tuple[set[str], set[
 
 
 def test_who_signs_what_of_the_personal_set() -> None:
-    """As docs/howto/README.md says."""
+    """As docs/guides/README.md says."""
     both = {"home+phone", "home+offline"}
     assert signs(PERSONAL, "friends", BTC // 100) == ({"home+phone"}, both)
     assert signs(PERSONAL, "friends", BTC // 10) == (set(), both)
@@ -149,7 +149,7 @@ def test_who_signs_what_of_the_personal_set() -> None:
 
 
 def test_who_signs_what_of_the_enterprise_set() -> None:
-    """As docs/howto/enterprise-3-of-5.md says."""
+    """As docs/guides/enterprise-3-of-5.md says."""
     alone, asked = signs(ENTERPRISE, "suppliers", 2 * BTC)
     assert alone == {"treasury+operations+audit"}
     assert len(asked) == 9, "all ten threes but treasury, operations and cold, who control nothing"
@@ -180,7 +180,7 @@ def test_the_worst_day_with_a_device_stolen(roles: tuple[str, ...], most: dict[t
 
 @pytest.mark.slow
 def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]) -> None:
-    text = (CONFIGS.parent / "docs" / "manual-setup.md").read_text(encoding="utf-8")
+    text = (CONFIGS.parent / "docs/start/manual-setup.md").read_text(encoding="utf-8")
     command, _, block = text.split("assent policy who-can ")[1].split("```")[:3]
     assert run(["policy", "who-can", *(str(CONFIGS / name) for name in command.split())]) == 0
     told = capsys.readouterr().out.splitlines()
@@ -192,13 +192,13 @@ def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]
 def test_the_page_shows_the_loss_that_locks_the_personal_set() -> None:
     nodes = tuple(Signer(role, role, shipped(file_of(role))) for role in PERSONAL)
     (remark,) = lint_node_losses(2, nodes, now_ms=NOW_MS)
-    assert remark.text in " ".join((HOWTO / "dead-phone.md").read_text(encoding="utf-8").split())
+    assert remark.text in " ".join((GUIDES / "dead-phone.md").read_text(encoding="utf-8").split())
 
 
 def test_the_pages_quote_what_is_computed() -> None:
-    """docs/howto/dead-phone.md and enterprise-3-of-5.md."""
+    """docs/guides/dead-phone.md and enterprise-3-of-5.md."""
     pages = {
-        page: (HOWTO / f"{page}.md").read_text(encoding="utf-8")
+        page: (GUIDES / f"{page}.md").read_text(encoding="utf-8")
         for page in ("dead-phone", "enterprise-3-of-5")
     }
     for page, roles, stolen in (("dead-phone", PERSONAL, "phone"), ("enterprise-3-of-5", ENTERPRISE, "cold")):

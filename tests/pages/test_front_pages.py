@@ -17,10 +17,10 @@ from tools.errors_doc import all_codes
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = (
     "README.md",
-    "docs/glossary.md",
-    "docs/manual-setup.md",
-    "docs/troubleshooting.md",
-    "docs/tutorial.md",
+    "docs/reference/glossary.md",
+    "docs/start/manual-setup.md",
+    "docs/guides/troubleshooting.md",
+    "docs/start/tutorial.md",
 )
 
 
@@ -36,7 +36,7 @@ def source() -> str:
 
 def symptoms() -> str:
     """Return the first column of the troubleshooting tables."""
-    return "\n".join(re.findall(r"^\| (.*?) \|", read("docs/troubleshooting.md"), re.MULTILINE))
+    return "\n".join(re.findall(r"^\| (.*?) \|", read("docs/guides/troubleshooting.md"), re.MULTILINE))
 
 
 def test_the_readme_lists_every_top_level_page() -> None:

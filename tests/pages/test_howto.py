@@ -1,4 +1,4 @@
-"""Every command in docs/howto/ exists with its options, and every profile or excerpt of one loads."""
+"""Every command in docs/guides/ exists with its options, and every profile or excerpt of one loads."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ from policy.trying.golden import run_cases
 from policy.verdict import Outcome
 from taproot import Network
 
-HOWTO = Path(__file__).resolve().parents[2] / "docs" / "howto"
-PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(HOWTO.glob("*.md"))}
+GUIDES = Path(__file__).resolve().parents[2] / "docs" / "guides"
+PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(GUIDES.glob("*.md"))}
 ADDRESS = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 OTHER = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 HEAD = """\

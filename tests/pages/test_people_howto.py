@@ -1,4 +1,4 @@
-"""The policy in docs/howto/approve-as-a-person.md loads, and its commands parse."""
+"""The policy in docs/guides/approve-as-a-person.md loads, and its commands parse."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from assent.cli.people import requests
 from assent.cli.setup import init, roster_accept
 from cluster.io.settings.files import profile_of_text
 
-PAGE = (Path(__file__).parents[2] / "docs" / "howto" / "approve-as-a-person.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs" / "guides" / "approve-as-a-person.md").read_text(encoding="utf-8")
 COMMANDS: dict[tuple[str, ...], click.Command] = {
     ("init",): init,
     ("roster", "accept"): roster_accept,

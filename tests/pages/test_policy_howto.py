@@ -16,12 +16,12 @@ from policy.reading.cases import KEYS
 from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate
 
-HOWTO = Path(__file__).parents[2] / "docs" / "howto"
+GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 PAGES = ("take-payments-in-a-shop.md", "try-a-policy.md")
 
 
 def blocks(page: str, kind: str) -> list[str]:
-    return re.findall(rf"^```{kind}\n(.*?)^```$", (HOWTO / page).read_text(), re.MULTILINE | re.DOTALL)
+    return re.findall(rf"^```{kind}\n(.*?)^```$", (GUIDES / page).read_text(), re.MULTILINE | re.DOTALL)
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -36,7 +36,7 @@ def test_every_profile_loads_and_all_its_cases_pass(page: str) -> None:
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_command_exists_with_its_options(page: str) -> None:
-    lines = re.findall(r"^    \$ assent (.*)$", (HOWTO / page).read_text(), re.MULTILINE)
+    lines = re.findall(r"^    \$ assent (.*)$", (GUIDES / page).read_text(), re.MULTILINE)
     assert lines
     for line in lines:
         command: click.Command = _assent
@@ -50,7 +50,7 @@ def test_every_command_exists_with_its_options(page: str) -> None:
 
 
 def test_every_key_of_a_case_stands_in_the_table() -> None:
-    table = [line for line in (HOWTO / "try-a-policy.md").read_text().splitlines() if line.startswith("| `")]
+    table = [line for line in (GUIDES / "try-a-policy.md").read_text().splitlines() if line.startswith("| `")]
     named = {key for line in table for key in re.findall(r"`([a-z_]+)`", line.split("|")[1])}
     assert named == set(KEYS)
 

@@ -1,4 +1,4 @@
-"""Every test that docs/threats.md names exists, and so does every file."""
+"""Every test that docs/security/threats.md names exists, and so does every file."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_every_test_named_exists() -> None:
-    text = (ROOT / "docs" / "threats.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/security/threats.md").read_text(encoding="utf-8")
     code = "\n".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests").rglob("test_*.py"))
     named = set(re.findall(r"`(test_\w+)`", text))
     assert len(named) > 30
@@ -15,14 +15,14 @@ def test_every_test_named_exists() -> None:
 
 
 def test_every_file_named_exists() -> None:
-    text = (ROOT / "docs" / "threats.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/security/threats.md").read_text(encoding="utf-8")
     files = set(re.findall(r"`((?:tests|cluster|policy|taproot)/[\w/]+\.py)`", text))
     assert files
     assert {name for name in files if not (ROOT / name).exists()} == set()
 
 
 def test_every_row_names_a_test() -> None:
-    lines = (ROOT / "docs" / "threats.md").read_text(encoding="utf-8").splitlines()
+    lines = (ROOT / "docs/security/threats.md").read_text(encoding="utf-8").splitlines()
     rows = [
         line
         for line in lines

@@ -1,6 +1,6 @@
 """Judges a client by what was really stored, received and mined. It calls none of the product's rules.
 
-Each failure's message starts with the invariant of docs/design/payments.md that was broken.
+Each failure's message starts with the invariant of docs/internals/payments.md that was broken.
 """
 
 from __future__ import annotations

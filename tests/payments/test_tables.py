@@ -1,4 +1,4 @@
-"""Each row of the status table and of the repeat table in docs/design/payments.md."""
+"""Each row of the status table and of the repeat table in docs/internals/payments.md."""
 
 import pytest
 from payments.history import ASK, Env

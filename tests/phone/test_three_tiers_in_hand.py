@@ -13,7 +13,7 @@ from e2e.page_devices import commands_under
 from e2e.stick import Walk
 from e2e.terminals import Person
 from handset.holding import STARTS_S, Held, confirm_codes, create_key, pass_paper_check, shown_codes
-from losses.page import HOWTO
+from losses.page import GUIDES
 from worlds.btcd import FAUCET, Btcd, program
 from worlds.started import RESCUE
 from worlds.waiting import eventually
@@ -24,7 +24,7 @@ pytestmark = [
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
 ]
 
-PAGE = HOWTO / "three-tiers.md"
+PAGE = GUIDES / "three-tiers.md"
 BTC = 10**8
 FEE = "--fee", "2sat/vB"
 

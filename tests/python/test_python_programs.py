@@ -158,7 +158,7 @@ def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path, monkeypat
 
 def test_the_snippets_of_the_guide_run(funded, device, capsys):
     funded.cluster.start_service()
-    page = (REPOSITORY / "docs" / "python.md").read_text()
+    page = (REPOSITORY / "docs/reference/python.md").read_text()
     names = {"datadir": device, "node_datadir": device, "secret": PASSPHRASE, "cursor": None}
     names |= {"address": FRIEND, "other_address": STRANGER, "known_addresses": {FRIEND, STRANGER}}
     for snippet in re.findall(r"```python\n(.*?)```", page, re.DOTALL):

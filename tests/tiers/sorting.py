@@ -16,7 +16,7 @@ _ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|ma
 
 def threat_tests():
     """Return the names of the test functions and test files that the threat model relies on."""
-    text = (Path(__file__).parents[2] / "docs" / "threats.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs/security/threats.md").read_text(encoding="utf-8")
     return set(re.findall(r"`(?:tests/[\w/]+/)?(test_\w+(?:\.py)?)`", text))
 
 

@@ -159,7 +159,7 @@ class WatchedJudge:
 
 @dataclass
 class Watch:
-    """Checks the invariants of docs/design/one-signature.md across all machines and restarts."""
+    """Checks the invariants of docs/internals/one-signature.md across all machines and restarts."""
 
     sessions_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)
     requests_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)

@@ -126,7 +126,7 @@ class Exchange:
                 self._changed.notify_all()
 
     def _insist(self, request: Callable[[], Answer]) -> Answer | None:
-        """Repeat a request as docs/api.md says, until it succeeds or the exchange ends."""
+        """Repeat a request as docs/reference/api.md says, until it succeeds or the exchange ends."""
         while not self._has_ended.is_set():
             try:
                 answer = request()

@@ -1,1 +1,1 @@
-"""The rows of the books that `assent._client.books.export` writes (docs/howto/keep-the-books.md)."""
+"""The rows of the books that `assent._client.books.export` writes (docs/guides/keep-the-books.md)."""

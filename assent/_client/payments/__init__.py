@@ -1,1 +1,1 @@
-"""Starting, bumping and cancelling payments, and the driver that finishes them (docs/design/payments.md)."""
+"""Starting, bumping and cancelling payments, and the driver that finishes them (docs/internals/payments.md)."""

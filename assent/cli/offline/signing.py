@@ -52,7 +52,7 @@ from cluster.protocol.messages.offline import MAX_POOL
     type=click.IntRange(1, MAX_POOL),
     help=(
         "Also generate this many signing nonces in advance, for later payments. Read about the risks "
-        "first, in `assent pages howto/air-gapped-signer`."
+        "first, in `assent pages air-gapped-signer`."
     ),
 )
 @click.option(

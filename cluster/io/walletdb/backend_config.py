@@ -17,7 +17,7 @@ __all__ = ["BackendConfig", "CoreBackend", "ElectrumBackend", "NodeBackend", "re
 _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
 
-_HINT = "write HOST:PORT of a Bitcoin node that serves block filters, or a list of them (docs/howto/your-own-node.md)"
+_HINT = "write HOST:PORT of a Bitcoin node that serves block filters, or a list of them (docs/guides/your-own-node.md)"
 _ELSEWHERE = dict.fromkeys(
     ("oracles", "need", "use"),
     "belongs under `chain:` in a node's policy (`assent policy set FILE`); here, `chain` names chain backends",

@@ -1,7 +1,7 @@
 """Give each client and viewer its receiving addresses, whatever the epoch.
 
 The clients of the first roster share all indexes. Later parties get parts of the first client's, and a part is never
-given to anybody else (docs/design/addresses.md).
+given to anybody else (docs/internals/addresses.md).
 """
 
 from __future__ import annotations

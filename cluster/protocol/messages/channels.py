@@ -7,7 +7,7 @@ from cluster.protocol.messages.tails import Extensible
 
 class ChannelPayload(Extensible, frozen=True):
     """An encoded value of `cluster.features.channels.protocol`, about the wallet in the header
-    (docs/design/channels.md).
+    (docs/internals/channels.md).
     """
 
     payload: bytes

@@ -1,7 +1,7 @@
 """The table of message kinds: the body, permitted senders, size limit and handling of duplicates for each.
 
 A message is `[header, body]` in MessagePack with positional arrays. It is accompanied by an Ed25519 signature
-over a domain tag and exactly these bytes. docs/messages.md is generated from `KINDS`.
+over a domain tag and exactly these bytes. docs/reference/messages.md is generated from `KINDS`.
 
 This module only declares. `cluster.protocol.messages.codec` checks encoding and signature, and the state machines check
 content.

@@ -1,6 +1,6 @@
 """The tail of numbered fields by which a released struct grows, and the table of those fields.
 
-An unknown even number is refused, and an unknown odd one is ignored and kept (docs/design/the-wire.md).
+An unknown even number is refused, and an unknown odd one is ignored and kept (docs/internals/the-wire.md).
 """
 
 from __future__ import annotations

@@ -317,7 +317,7 @@ def test_diff_compares_two_files_or_one_with_what_is_in_force(
 # The manual.
 
 
-HOWTO = Path(__file__).parents[3] / "docs" / "howto"
+GUIDES = Path(__file__).parents[3] / "docs" / "guides"
 OTHER = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 
 
@@ -325,7 +325,7 @@ OTHER = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 def test_what_the_pages_write_loads_and_what_they_call_exists(
     page: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    text = (HOWTO / f"{page}.md").read_text()
+    text = (GUIDES / f"{page}.md").read_text()
     blocks = [one.partition("```")[0] for one in text.split("```yaml\n")[1:]]
     assert blocks
     lists = "lists: {friends: [" + OTHER + "]}\n"

@@ -6,7 +6,7 @@ from pathlib import Path
 from assent._client.channels.setup import _ADVICE
 from assent.cli.prompts import after_approval
 
-PAGES = Path(__file__).parents[3] / "docs" / "howto"
+PAGES = Path(__file__).parents[3] / "docs" / "guides"
 
 
 def test_a_member_without_a_backend_is_told_to_set_the_node_s():

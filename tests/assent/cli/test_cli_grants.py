@@ -312,7 +312,7 @@ def test_a_file_that_is_none_is_named(home: Home, capsys: pytest.CaptureFixture[
 
 
 def test_the_page_about_grants_shows_what_loads_and_what_there_is() -> None:
-    text = (Path(__file__).parents[3] / "docs" / "howto" / "subscription-grant.md").read_text(
+    text = (Path(__file__).parents[3] / "docs" / "guides" / "subscription-grant.md").read_text(
         encoding="utf-8"
     )
     tiers = text.split("```yaml\n")[1].split("```")[0]

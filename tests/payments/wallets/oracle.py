@@ -1,6 +1,6 @@
 """Counts the money by what the chain, the payees and the nodes saw, and compares that with what the client says.
 
-Each failure starts with the number of its promise in docs/design/payments.md.
+Each failure starts with the number of its promise in docs/internals/payments.md.
 """
 
 from collections import Counter

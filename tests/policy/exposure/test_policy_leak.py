@@ -102,7 +102,7 @@ class Cluster:
         return True
 
 
-# The bound of docs/design/policy.md.
+# The bound of docs/internals/policy.md.
 
 
 def limited(g: int, f: int) -> Profile:

@@ -188,7 +188,7 @@ def test_whatever_means_something_is_in_the_digest(changed: str) -> None:
 
 
 def test_reference_page_is_up_to_date() -> None:
-    page = (ROOT / "docs" / "policy.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/policy.md").read_text(encoding="utf-8")
     assert page == reference(), "run `make docs`"
 
 

@@ -355,7 +355,7 @@ FAULTS = {
     "expect: approve, pay: {enemies: 1btc}": "nor a known list",
     "expect: approve, pay: {friends: 5}": "has no unit",
     "expect: approve, pay: {friends: 1btc}, tag: policy-denied": "did you mean `policy-deny`?",
-    "expect: approve, pay: {friends: 1btc}, tag: nonsense": "docs/policy.md lists them",
+    "expect: approve, pay: {friends: 1btc}, tag: nonsense": "docs/reference/policy.md lists them",
     "expect: approve, pay: {friends: 1btc}, fees: 1sat": "did you mean `fee`?",
     "expect: approve, pay: {friends: 1btc}, fee: 1sat, rate: 1sat/vB": "not both",
     "expect: approve, pay: {friends: 1btc}, at: 2026-13-01 10:00": "is not a valid time",

@@ -20,7 +20,7 @@ _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
     Outcome.POOL_SHORT: (
         partial(NonceError, code="pool-missing"),
         "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
-        "too few pool nonces are known for: {who} (see `assent pages howto/air-gapped-signer`)",
+        "too few pool nonces are known for: {who} (see `assent pages air-gapped-signer`)",
     ),
     Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
     Outcome.WHICH_NODE: (partial(UsageError, code="missing-option"), "choose the device with --to: {who}"),

@@ -61,7 +61,7 @@ PLAIN = [
 
 
 def unescape(cell: str) -> str:
-    """Undo the escaping as docs/howto/keep-the-books.md says."""
+    """Undo the escaping as docs/guides/keep-the-books.md says."""
     return re.sub(r"(^|[;\t\r\n])'", r"\1", cell)
 
 

@@ -257,7 +257,7 @@ def test_every_kind_has_a_rule() -> None:
 
 
 def test_the_page_about_messages_is_up_to_date() -> None:
-    page = Path(__file__).parents[4] / "docs" / "messages.md"
+    page = Path(__file__).parents[4] / "docs/reference/messages.md"
     assert page.read_text(encoding="utf-8") == messages_doc.page(), "run `make docs`"
 
 
