@@ -53,7 +53,8 @@ def test_one_of_two_treasurers_approves_and_only_the_other_is_named(company, ope
     anna.at("payment")
     for page in (anna, opens("office", "Show")):
         page.reads("1 of 2 treasurers; ben must approve. It expires on")
-        shown = page.text
+        [match_words] = rows_of(page, ".match b")  # random BIP 39 words, as "vault" and "switch" are
+        shown = page.text.replace(match_words, "")
         assert [text for text in ("vault", "switch", "0 of", "Ask ") if text in shown] == [], shown
     look(anna, "one-of-two")
     anna.press("Overview")
