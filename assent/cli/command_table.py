@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-__all__ = ["COMMANDS", "GROUPS", "INTERNAL", "SYNONYMS", "Entry"]
+__all__ = ["COMMANDS", "FIRST_SCREEN", "GROUPS", "INTERNAL", "SYNONYMS", "Entry"]
 
 
 class Entry(NamedTuple):
@@ -104,13 +104,16 @@ GROUPS = {
         "regtest": Entry("regtest:regtest", "Run a private test chain that funds this wallet."),
     },
     "Help": {
-        "help": Entry("help:help_command", "Show the help of a command."),
-        "pages": Entry("shipped:pages", "Print a page of the manual or a built-in policy."),
-        "completion": Entry("shipped:completion", "Print the shell completion script."),
+        "help": Entry("help:help_command", "List all commands, or show the help of one."),
+        "pages": Entry("manual.pages:pages", "Search the manual, or print a page or a built-in policy."),
+        "completion": Entry("completion:completion", "Print the shell completion script."),
     },
 }
 
 COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
+
+FIRST_SCREEN = {"Everyday": tuple(GROUPS["Everyday"]), "Set up": ("demo", "start", "join", "run", "doctor")}
+"""The commands that `assent --help` shows, which must fit a terminal of 24 lines."""
 
 INTERNAL = {"wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices"}
 """Hidden commands that `assent` runs as its own subprocesses, by name."""

@@ -11,7 +11,7 @@ from io import TextIOWrapper
 import click
 from click.shell_completion import CompletionItem
 
-from assent.cli.command_table import COMMANDS, GROUPS, INTERNAL
+from assent.cli.command_table import COMMANDS, INTERNAL
 from assent.cli.output import Output, report_bug, report_error
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 
@@ -50,20 +50,13 @@ class _Commands(click.Group):
             *click.Command.shell_complete(self, ctx, incomplete),
         ]
 
-    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        width = max(map(len, COMMANDS))
-        for title, group in GROUPS.items():
-            with formatter.section(title):
-                formatter.write_dl([(name.ljust(width), entry.summary) for name, entry in group.items()])
-        click.Command.format_options(self, ctx, formatter)
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        from assent.cli.help import overview  # imported late: a node loads this module too
+
+        formatter.write(overview())
 
 
-@click.group(
-    cls=_Commands,
-    context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="New here? Try `assent demo`, then read `assent pages tutorial`. "
-    "`assent help COMMAND` shows a command's options.",
-)
+@click.group(cls=_Commands, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="assent", prog_name="assent")
 def _assent() -> None:
     """A Bitcoin wallet that signs with a threshold of devices, each with its own policy."""

@@ -445,7 +445,7 @@ def test_a_bug_is_one_line(
 def test_help_and_version_need_no_directory(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["--version"]) == 0
     assert capsys.readouterr().out.startswith("assent, version ")
-    assert run(["--help"]) == 0
+    assert run(["help"]) == 0
     listed = capsys.readouterr().out
     assert run([]) == 2
     for name in ("init", "keygen", "sign", "recover"):

@@ -9,7 +9,6 @@ from pages.typed_commands import found
 
 from assent.cli.command_table import COMMANDS, GROUPS, SYNONYMS
 from assent.cli.commands import run
-from assent.cli.shipped import MOVED_PAGES, shipped
 from tools.command_tree import commands_below
 
 COMMON = [
@@ -35,15 +34,23 @@ def examples(command):
     ]
 
 
-def test_the_help_starts_with_the_everyday_commands_and_lists_each_once(capsys):
+def test_the_first_help_fits_one_screen_and_says_how_to_list_everything(capsys):
     text = printed(capsys, "--help")
-    assert re.findall(r"^(\S.*):$", text, re.MULTILINE) == [*GROUPS, "Options"]
+    assert len(text.splitlines()) <= 24
+    assert max(map(len, text.splitlines())) < 80
+    assert {*GROUPS["Everyday"], "start", "join"} <= set(re.findall(r"^  ([a-z]+)  ", text, re.MULTILINE))
+    assert f"`assent help` lists all {len(COMMANDS)} commands" in text
+
+
+def test_the_help_starts_with_the_everyday_commands_and_lists_each_once(capsys):
+    text = printed(capsys, "help")
+    assert re.findall(r"^(\S.*):$", text, re.MULTILINE) == list(GROUPS)
     listed = re.findall(r"^  ([a-z]+)  ", text, re.MULTILINE)
     assert listed == list(COMMANDS)
     assert listed[:3] == ["balance", "receive", "pay"]
 
 
-@pytest.mark.parametrize("words", [[], ["pay"], ["policy"], ["policy", "allow"]])
+@pytest.mark.parametrize("words", [["pay"], ["policy"], ["policy", "allow"]])
 def test_the_help_command_prints_what_the_option_prints(words, capsys):
     assert printed(capsys, "help", *words) == printed(capsys, *words, "--help")
 
@@ -114,8 +121,3 @@ def test_every_example_parses():
         command, words = found(shlex.split(re.split(r" [|>] ", line)[0], comments=True)[1:])
         assert not isinstance(command, click.Group), line
         command.make_context("assent", words)
-
-
-@pytest.mark.parametrize(("old", "new"), MOVED_PAGES.items())
-def test_a_page_still_opens_by_its_earlier_name(old, new, capsys):
-    assert printed(capsys, "pages", old) == (shipped("docs") / f"{new}.md").read_text(encoding="utf-8") + "\n"

@@ -1,33 +1,122 @@
-"""`assent pages` can show both of two files that have the same name."""
+"""`assent pages` prints a page by any name that it has had, and searches for anything else."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 from assent._device.shipped import shipped
 from assent.cli.commands import run
+from assent.cli.manual.names import MOVED_PAGES, all_files, named
+from assent.cli.manual.passages import under_heading
+from assent.cli.manual.search import MAX_QUERY_LENGTH, search
+
+FORMER_NAMES = (Path(__file__).parents[2] / "pages/former_names.txt").read_text().split()
+
+
+@pytest.fixture
+def pages(capsys):
+    def result(*words):
+        assert run(["pages", "--json", *words]) == 0
+        return json.loads(capsys.readouterr().out)
+
+    return result
 
 
 @pytest.mark.parametrize(
     ("name", "folder", "file"),
     [
-        ("policy", "docs", "policy.md"),
-        ("design/policy", "docs", "design/policy.md"),
-        ("inheritance", "docs", "howto/inheritance.md"),
+        ("start", "docs", "start/README.md"),
+        ("policy", "docs", "reference/policy.md"),
+        ("design/policy", "docs", "internals/policy.md"),
+        ("../internals/policy.md", "docs", "internals/policy.md"),
+        ("air-gapped-signer", "docs", "guides/air-gapped-signer.md"),
+        ("what-can-be-lost#a-heading-that-is-gone", "docs", "guides/recover.md"),
+        ("inheritance", "docs", "guides/inheritance.md"),
         ("inheritance.yaml", "configs", "inheritance.yaml"),
         ("alerts.yml", "deploy", "prometheus/alerts.yml"),
         ("prometheus.yml", "deploy", "prometheus/prometheus.yml"),
         ("assent.json", "deploy", "grafana/assent.json"),
     ],
 )
-def test_each_of_two_files_of_one_name_is_printed(name, folder, file, capsys):
-    assert run(["pages", name, "--json"]) == 0
-    assert json.loads(capsys.readouterr().out)["text"] == (shipped(folder) / file).read_text("utf-8")
+def test_a_name_prints_its_file(name, folder, file, pages):
+    assert pages(name) == {"page": name, "text": (shipped(folder) / file).read_text("utf-8")}
 
 
 @pytest.mark.parametrize(
-    ("name", "other"), [("policy", "design/policy"), ("inheritance", "inheritance.yaml")]
+    ("name", "other"),
+    [("policy", "internals/policy"), ("inheritance", "inheritance.yaml"), ("phone", "--search phone")],
 )
 def test_the_other_one_is_named(name, other, capsys):
     assert run(["pages", name]) == 0
     assert f"`assent pages {other}`" in capsys.readouterr().err
+
+
+def test_every_name_that_a_page_has_had_still_opens_a_page():
+    files = all_files()
+    names = [
+        name
+        for old in (*FORMER_NAMES, *MOVED_PAGES)
+        for name in (old, f"docs/{old}.md", Path(old).name, f"{Path(old).name}.md")
+    ]
+    assert [name for name in names if not named(name, files)] == []
+    assert {files[named(name, files)[0]].suffix for name in names} == {".md"}
+
+
+def test_no_new_page_takes_the_name_of_a_policy():
+    files = all_files()
+    others = {path.stem for path in files.values() if path.suffix != ".md"}
+    assert {name for name in others if files[named(name, files)[0]].suffix == ".md"} == {
+        "channels",
+        "inheritance",
+    }
+
+
+@pytest.mark.parametrize(
+    ("query", "page"),
+    [
+        ("lost", "guides/recover"),
+        ("I forgot my password", "guides/recover"),
+        ("How do I cancel a payment?", "guides/pay"),
+        ("policy-hours", "reference/policy"),
+        ("config.yaml", "reference/config"),
+        ("--search phone", "guides/on-a-phone"),
+    ],
+)
+def test_a_search_leads_to_the_page_and_each_match_opens(query, page, pages):
+    matches = pages(*query.split())["matches"]
+    assert page in [match["page"].partition("#")[0] for match in matches[:3]]
+    for match in matches:
+        heading = pages(match["page"])["text"].splitlines()[0]
+        assert match["title"].endswith(heading.lstrip("# ").replace("`", ""))
+
+
+@pytest.mark.parametrize(
+    "query", ['"fee', "fee*", "NOT fee", "NEAR( fee", "title: fee", "FEES \udcff", "^fee)"]
+)
+def test_a_search_is_text_and_never_syntax(query):
+    [match] = search(query, {"guides/pay": "# Pay\n\nRaise the [fee](bump.md).\n"})
+    assert match.excerpt == "Raise the fee."
+
+
+@pytest.mark.parametrize(
+    "query", ["xyzzy\x1b[2J", "?!", "#", "service.yml", "../../README.md", "/etc/passwd"]
+)
+def test_no_match_and_a_mistyped_file_are_errors(query, capsys, last_error):
+    assert (run(["pages", query]), last_error()) == (2, "unknown-page")
+    out, err = capsys.readouterr()
+    assert not out and err.rstrip("\n").isprintable()
+
+
+def test_a_file_that_the_manual_only_mentions_is_not_searched_for(pages, last_error):
+    assert pages("--search", "roster.json")["matches"]
+    assert (run(["pages", "roster.json"]), last_error()) == (2, "unknown-page")
+
+
+def test_a_long_search_is_refused(last_error):
+    assert (run(["pages", "fee " * MAX_QUERY_LENGTH]), last_error()) == (2, "usage")
+
+
+def test_a_heading_comes_with_its_subheadings_and_its_code():
+    part = "## `Pay` it\n\n```sh\n# a comment\n```\n\n### Later\n\nText."
+    assert under_heading(f"# Title\n\n{part}\n\n## Next\n", "pay-it") == part

@@ -1,0 +1,1 @@
+"""The manual at the terminal: the names of its pages, and its search."""
