@@ -29,11 +29,12 @@ def _command(command: CommandHelp) -> list[str]:
     prose = [
         " ".join(paragraph.split()) for paragraph in command.paragraphs if not paragraph.startswith("\b")
     ]
-    lines = [f"### `{f'{command.name} {command.arguments}'.strip()}`", " ".join(prose)]
+    lines = [f"### `{f'{command.name} {command.arguments}'.strip()}`", "", " ".join(prose)]
     for paragraph in command.paragraphs:
         if paragraph.startswith("\b"):
-            lines += ["```", *paragraph.splitlines()[1:], "```"]
-    return ["", *lines, *_options(command.options)]
+            lines += ["", "```", *paragraph.splitlines()[1:], "```"]
+    options = _options(command.options)
+    return ["", *lines, "", *options] if options else ["", *lines]
 
 
 def _options(options: list[tuple[str, str]]) -> list[str]:
