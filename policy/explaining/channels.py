@@ -47,7 +47,8 @@ _HEAD = """\
 
 Without a `channels` section, a node approves no new channel; those that exist can still be closed.
 A new channel wallet starts with the built-in policy `channels`, unless the node's own policy has this section.
-The dealer is trusted while it deals, and no outsider has reviewed the [cryptography](../internals/channels.md).
+The [dealer is trusted](../security/lightning-threats.md#the-trusted-dealer) while it deals.
+No outsider has reviewed the [cryptography](../internals/channels.md).
 
 """
 

@@ -9,6 +9,7 @@ from policy.explaining.channels import channel_reference
 from policy.explaining.reference_text import (
     ACTIONS,
     BAD_DAYS,
+    CASES,
     EXAMPLE,
     HEAD,
     JUDGEMENT,
@@ -73,7 +74,7 @@ _KEYS = (
     ("`change`", "the approvals and the delay needed to replace this profile with a looser one"),
     ("`chain`", "the oracles that a node without a chain backend believes; see [below](#oracles)"),
     ("`channels`", "enables Lightning channels in a channel wallet; see [below](#channels)"),
-    ("`tests`", "test cases with their expected verdicts; `assent policy test` runs them"),
+    ("`tests`", "[test cases](#test-cases) with their expected verdicts; `assent policy test` runs them"),
 )
 
 _RULE = (
@@ -150,7 +151,7 @@ _RESCUE = (
 _CHANGE = (
     ("`nodes`", "the owners of the nodes with these roles must agree"),
     ("`people`", "this many approvers of each role must agree"),
-    ("`cooldown`", "the delay after they agree; 24h if the profile has no `change`"),
+    ("`cooldown`", "the delay, counted from the proposal; 24h if the profile has no `change`"),
     (
         "`cancel`",
         "roles that may cancel the change, besides those who must agree and this node's owner; "
@@ -163,8 +164,8 @@ _CHANGE = (
     ),
     (
         "`payees`",
-        "a list to which [one proposal](../guides/allow-a-payee.md) adds a payee on all nodes, after these consents and "
-        "the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
+        "a list to which [one proposal](../guides/allow-a-payee.md) adds a payee on all nodes, after these consents "
+        "and the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
         "of tiers may use the list, and a base must have this key too",
     ),
 )
@@ -216,6 +217,7 @@ def reference() -> str:
         "## Changing a profile\n\nA tighter profile applies at once.\n"
         "A looser one must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),
+        CASES,
         "## Tags\n\nEach reason cites one of these tags.\nOther parties learn only the tag, never the text.\n\n",
         *_tags(),
     ]
@@ -247,7 +249,7 @@ def _setting(setting: Setting[int]) -> tuple[str, ...]:
 
 def _tags() -> Iterable[str]:
     for group, tags in groupby(TAGS, key=lambda tag: tag.group):
-        yield f"### {group.capitalize()}\n\n"
+        yield f"### Tags: {group}\n\n"
         yield _table(("tag", "rule", "keys", "source", "code"), (_tag(tag) for tag in tags))
 
 

@@ -219,7 +219,7 @@ If only the extending file has one, the base's rules get no facts from it.
 
 ### Without a fresh view
 
-The verdict then carries one of the [four tags](#view-of-the-chain) `policy-chain-*`.
+The verdict then carries one of the [four tags](#tags-view-of-the-chain) `policy-chain-*`.
 
 - A spend that does not depend on the chain is judged as usual, and so is a refusal that no fact could change.
 - A spend that only the missing facts would refuse **waits**.
@@ -302,5 +302,56 @@ In a profile with [oracles](#oracles), deny rules with a condition on the chain 
 Budgets, amount limits, other fee limits, tiers, grants, intents and freezes do not apply.
 It therefore works in an emergency, and on a node that was just recovered from its seed phrase.
 With `extends`, a rescue may pay only destinations that both files allow, and none if the base has no `rescue`.
+
+"""
+
+CASES = """\
+## Test cases
+
+These are the keys of a [test case](../guides/try-a-policy.md#write-test-cases).
+`wallet`, `at`, `client` and `chain` can be set once next to `cases:`.
+Without them, `tests:` can be the list of cases itself.
+
+| key | value | default |
+| --- | --- | --- |
+| `name`, `expect` | The case's name, and `approve`, `ask`, `wait` or `refuse`. | required |
+| `pay` | `{friends: 50_000sat}`, or a list of `{to: friends, amount: 50_000sat}`. A payee is `own`, \
+`stranger`, `stranger-1` to `-9`, an address, `script:HEX`, or a list (its first script). | required |
+| `tag` | Tags that must be among the reasons. | any |
+| `at` | `2026-11-24 10:30`, in the profile's zone or UTC. | a Monday at noon |
+| `wallet` | `2-of-3`, or `{nodes: [home, phone], threshold: 2, me: home}`. | 2-of-3, roles unknown |
+| `client` | The requester: `laptop`, or `{name: laptop, person: ann, roles: [treasurer]}`. | `client`, with \
+no owner |
+| `fee` or `rate` | `500sat`, or `4sat/vB`. | 2sat/vB, or the profile's minimum |
+| `inputs` | A count, or a list such as `[old-savings, own/0/5]`. | 1 |
+| `change`, `data` | True for a change output, and for an OP_RETURN output. | change if others are paid; no \
+data |
+| `leaf` | The name of the recovery leaf used. | none |
+| `swap` | For `pay: {invoices: 100_400sat}`: `{fee: 400sat, timeout: 7d, open: 3, expired: true, twice: \
+true}`. | a new invoice, no other swaps |
+| `refund` | True for a swap refund. | false |
+| `channel` | True for the funding of a [channel](../guides/hold-a-channel.md). | false |
+| `by_channel` | True for an invoice that is paid through channels; `fee` is then its cap. | false |
+| `locktime`, `replaceable` | A height or time; true or false. | 0; true |
+| `owner` | The owner's reply: `true`, `false`, or `{ago: 2h, number: true, unlocked: true}`. | not asked \
+yet |
+| `people`, `against` | Who approved, and who rejected: `{treasurer: 2}`, or `{ann: [treasurer, auditor]}`. \
+| nobody |
+| `waited` | How long the request has waited at this node: `24h`. | no time |
+| `rejected_by` | The roles of the other nodes that refused it, for `quorum.or_after`: `[bob]`. | none |
+| `spent` | Earlier payments: `{ago: 2h, amount: 1btc, to: friends, fee: 300sat, client: laptop, grant: 1}`, \
+or `{ago: 1h, fee: 200sat, replaced: true}` for one with the same inputs and payees. | none |
+| `chain` | `{balance: 5btc, tip: 900_000, tip_age: 10min, confirmations: 6, coin_age: 2d}`. With \
+[oracles](#oracles), `fault: quorum` (or `fresh`, `behind`, `slow`) takes the view away, and `lower_bound` \
+says if the balance may be higher (by default, with filters). | no backend, and silent oracles |
+| `listed` | How long the addresses have been in their lists. | always |
+| `in_doubt`, `recovered`, `frozen` | The clock is untrusted; the time since the node was rebuilt; the \
+wallet is frozen. | no |
+| `intent` | `phone-app`, or `{device: phone-app, pay: {...}, max_fee: 500sat, expired: true, spent: true}`. \
+| none |
+| `grants` | `[{to: gym, up_to: 0.001btc, payments: 12, left: 30d, expired: true, must_sign: home}]`. | none \
+|
+| `quorum` | The signers: `[home, phone]`, or `{role: home, policy: DIGEST}`. The outcome is `refuse` if \
+they do not meet the approval's requirements. | not checked |
 
 """

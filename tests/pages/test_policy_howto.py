@@ -12,6 +12,7 @@ import pytest
 from assent.cli.commands import _assent
 from assent.cli.policy.history import read_history
 from cluster.io.settings.files import profile_of_text
+from policy.explaining.reference_text import CASES
 from policy.reading.cases import KEYS
 from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate
@@ -50,7 +51,7 @@ def test_every_command_exists_with_its_options(page: str) -> None:
 
 
 def test_every_key_of_a_case_stands_in_the_table() -> None:
-    table = [line for line in (GUIDES / "try-a-policy.md").read_text().splitlines() if line.startswith("| `")]
+    table = [line for line in CASES.splitlines() if line.startswith("| `")]
     named = {key for line in table for key in re.findall(r"`([a-z_]+)`", line.split("|")[1])}
     assert named == set(KEYS)
 

@@ -1,4 +1,4 @@
-"""The tutorial's figures for a stolen first device are what `assent policy who-can` says of the ready policies."""
+"""The manual's figures for a stolen first device are what `assent policy who-can` says of the ready policies."""
 
 import json
 from pathlib import Path
@@ -10,7 +10,7 @@ from worlds.world import World
 from assent.cli.commands import run
 from cluster.features.pairing.protocol.set_ups import node_policies
 
-TUTORIAL = Path(__file__).resolve().parents[2] / "docs/start/tutorial.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/security/policy-threats.md"
 PAYEE = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 
 
@@ -44,4 +44,4 @@ def test_the_table_is_what_who_can_says(row, set_up, t, n, tmp_path, capsys):
         used["any"]["total_sats"],
     )
     cells = " | ".join(f"{sats:,}" for sats in figures)
-    assert f"| {row}, {t} of {n} | {cells} |" in TUTORIAL.read_text(encoding="utf-8").splitlines()
+    assert f"| {row}, {t} of {n} | {cells} |" in PAGE.read_text(encoding="utf-8").splitlines()
