@@ -6,7 +6,7 @@ import pytest
 
 from cluster.process.config import parse_config
 from policy.profile.tree import Fields
-from tools import commands_doc, config_doc, errors_doc, man_page, python_doc
+from tools import commands_doc, config_doc, errors_doc, man_page, metrics_doc, python_doc
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
@@ -14,6 +14,7 @@ PAGES = {
     "reference/commands.md": commands_doc,
     "reference/config.md": config_doc,
     "reference/error-codes.md": errors_doc,
+    "reference/metrics.md": metrics_doc,
     "reference/python.md": python_doc,
 }
 

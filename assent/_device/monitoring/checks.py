@@ -19,7 +19,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.protocol.messages.states import StoreState
 
-__all__ = ["Health", "Reason", "ReasonCode", "faults_of", "health", "is_store_working"]
+__all__ = ["REASON_TEXTS", "Health", "Reason", "ReasonCode", "faults_of", "health", "is_store_working"]
 
 _STALE_TIP_S = 4 * 3600
 """The age at which a chain tip is stale. A node uses the same limit."""
@@ -49,7 +49,7 @@ class ReasonCode(StrEnum):
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
-_TEXTS = {
+REASON_TEXTS = {
     ReasonCode.NOT_RUNNING: "the process is not running; start it with `assent run`",
     ReasonCode.NOT_ANSWERING: "the process does not answer on its control socket; read its log, and restart it",
     ReasonCode.DATADIR_UNREADABLE: "a data directory cannot be read; `assent status` says why",
@@ -78,7 +78,7 @@ _TEXTS = {
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
 
-_ORACLE_TEXTS = _TEXTS | {
+_ORACLE_TEXTS = REASON_TEXTS | {
     ReasonCode.NOT_RUNNING: "the process is not running; start it with `assent oracle run`",
     ReasonCode.OWN_ORACLE_SILENT: "it signs nothing; see `assent status`",
 }
@@ -108,9 +108,9 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Healt
         readings = read_parties(datadirs, needs_service=needs_service)
     except ClusterError:
         code = ReasonCode.DATADIR_UNREADABLE
-        return Health(ok=False, reasons=(Reason(code, None, _TEXTS[code]),))
+        return Health(ok=False, reasons=(Reason(code, None, REASON_TEXTS[code]),))
     reasons = tuple(
-        Reason(code, reading.role, (_ORACLE_TEXTS if reading.role is Role.ORACLE else _TEXTS)[code])
+        Reason(code, reading.role, (_ORACLE_TEXTS if reading.role is Role.ORACLE else REASON_TEXTS)[code])
         for reading in readings
         for code in faults_of(reading)
     )
