@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 from e2e.tour import REPOSITORY
+from losses.page import section
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import made
 from worlds.channel_returns import longer, roll_back
@@ -14,13 +15,13 @@ from cluster.features.channels.protocol.host_requests import RecoverChannels, Se
 
 
 def test_every_row_about_channels_names_a_test_that_exists():
-    page = (REPOSITORY / "docs/guides/recover.md").read_text()
-    [section] = re.findall(r"^## Lightning channels\n(.*?)^## ", page, re.MULTILINE | re.DOTALL)
-    rows = [row for row in section.splitlines() if row.startswith("| ") and not row.endswith("| test |")]
+    rows = re.findall(r"^\| (.*?) \|", section("recover-channels", "What was lost?"), re.MULTILINE)[1:]
+    design = (REPOSITORY / "docs/internals/channel-recovery.md").read_text()
+    tests = dict(re.findall(r"^- (.*?): (.*)", design.partition("## Tests of each loss")[2], re.MULTILINE))
     code = "\n".join(path.read_text() for path in (REPOSITORY / "tests").rglob("test_*.py"))
     assert len(rows) >= 10
     for row in rows:
-        named = re.findall(r"`(test_\w+|tests/[\w/]+\.py)`", row.rsplit("|", 2)[1])
+        named = re.findall(r"`(test_\w+|tests/[\w/]+\.py)`", tests[row])
         assert named, row
         assert [
             name for name in named if f"def {name}(" not in code and not (REPOSITORY / name).exists()

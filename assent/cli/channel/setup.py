@@ -81,7 +81,7 @@ def setup(
 
     It has its own key, so a flaw in channels cannot reach the other wallets. Each member needs an anchor and its own
     chain backend, or oracles with `use: filters` in its policy. Each owner approves it and verifies a backup, as for
-    `assent keygen`. Its members, threshold and host never change.
+    `assent keygen`. Members and the host can be replaced later, but no member can be added.
 
     On mainnet, you and each owner acknowledge that channels are unreviewed, and each owner then writes a cap.
 
