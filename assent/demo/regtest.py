@@ -2,6 +2,11 @@
 
 The demo and the tests use it. This module only builds and mines blocks, at two hashes each on average; the
 kernel decides what is valid. It is never used on a real network.
+
+Each new block must become the tip, because the kernel may store an invalid block and report it as processed. Each
+run matures its own coins, and a missing kernel is an error, not a skipped test. The kernel is a pre-release, and
+reports only the category of a rejection. Block times start in 2011 and advance ten minutes per block, so time-based
+lock times are not final here.
 """
 
 from __future__ import annotations

@@ -2,6 +2,22 @@
 
 The seed determines the wallet, the policies, the compromised parties, the requests and the faults. The state
 machines are the real ones, the databases are real files, and `cluster.features.audit` checks the result.
+
+The wallet is mostly a FROST 2-of-3, and otherwise a MuSig2 tree, an n-of-n or a FROST 3-of-5; each is generated once
+per process. A run has at least 20 requests and up to t-1 malicious nodes. Some have an attacker with the
+coordinator's key, a second coordinator, or spends through recovery leaves. In three of five seeds, only a node's peers
+and its anchor, if any, can vouch for its disk. At least five of these faults occur:
+
+- crashes before or after a commit, or after sending; a lost process; a wrong clock;
+- loss, duplication, delay, reordering and corruption of messages, and partitions;
+- nodes that are silent or slow, or send false signatures, nonces or verdicts;
+- a coordinator that drops messages, or sends replayed, mixed or conflicting orders;
+- freezes and tighter policies;
+- a lost coordinator database, a node's rollback with or without its anchor, or its recovery from a peer's backup.
+  Forked logs and unfinished requests on lost disks are expected, as is "not proven" after a coordinator's loss.
+
+Seeds that change the roster (`rosters.py`) have fewer requests. Of those that change the nodes (`reshares.py`), half
+have a cheating node and coordinator, and every tenth begins with two rival share links.
 """
 
 from __future__ import annotations

@@ -1,4 +1,17 @@
-"""Turns a seed into a run, and judges it."""
+"""Turns a seed into a run, and judges it.
+
+Ten of 16 seeds are 3-of-4, and the others 2-of-3, 3-of-5 with f of 1 or 2, and 4-of-5. Either side funds.
+
+- The host hides entries and certificates from members, sends rival entries, overpays, and asks for old exit locks,
+  secrets, closes and late preimages.
+- Hostile members sign whatever the host wants, read what others send them, and lie or stay silent in exits and claims.
+- The peer combines every opening, publishes any spend of the funding coin that it can complete, batches second-level
+  transactions, and wins every race.
+- The chain checks scripts, lock times and double spends, confirms a claim within 3 blocks, and is reorganised up to
+  5 deep.
+- Only t honest members meet, mostly at the last of 12 or 720 blocks, and often through one of them. Members sleep,
+  crash and are rolled back.
+"""
 
 import time
 import traceback
