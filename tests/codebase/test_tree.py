@@ -27,7 +27,7 @@ PRICE_HOSTS = {
     "www.bitstamp.net",
     "blockchain.info",
 }
-PRICE_FILES = {"assent/_client/price/source.py", "docs/guides/prices.md"}
+PRICE_FILES = {"assent/_client/price/source.py"}
 """Only these files may name the price servers, which are contacted only if the owner chooses one."""
 LOCAL = re.compile(
     r"^(localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\]|example\.(com|org|net)|.*\.example|.*\.invalid)$"
