@@ -10,13 +10,12 @@ from dataclasses import dataclass
 from losses.clusters import BOARDS
 from losses.kinds import MINE, NODES, Kind
 from losses.operator import RESCUE, Operator
-from losses.page import advice, policy, steps
+from losses.page import policy, steps
 
 from assent.demo.local_cluster import COORDINATOR
 
-COORDINATORS, DISK, BURNED = "a-dead-coordinator", "a-disk-dies", "every-disk-burns"
-STOLEN = "dead-phone"
-DEVICE = "Recover a client or an approver"
+BACK_UP, DISK, BURNED, STOLEN = "back-up", "restore-a-device", "all-devices-lost", "stolen-device"
+DEVICE = "Restore a client or an approver"
 CANNOT_BE_DRILLED = 6
 """How `assent drill` ends where somebody who is not a node signs in every quorum."""
 NOTHING_TO_END = 3
@@ -30,14 +29,14 @@ def disk(desk: Operator, name: str) -> None:
     other = next(one for one in desk.kind.members if one != name)
     desk.starts(COORDINATOR, *NODES)
     desk.loses(name)
-    drill, who_can = steps(DISK, "1. Check the remaining nodes", 2)
+    drill, _ = steps(BACK_UP, "Run a drill", 2)
     desk.types(drill, desk.client, 6)
-    desk.types(who_can, desk.client, phone=name)
-    desk.follow(DISK, "2. Get a copy", other)
-    desk.follow(DISK, "3. Rebuild the node", name, phone=name)
-    desk.follow(DISK, "4. Start it and set its policy", name, name, "", phone=name)
+    desk.follow(BACK_UP, "Check what a theft", desk.client, phone=name)
+    desk.follow(DISK, "1. Get a copy", other)
+    desk.follow(DISK, "2. Restore the node", name, phone=name)
+    desk.follow(DISK, "3. Set its policy", "", "", "", name, name, "", phone=name)
     desk.settles()
-    [drill] = steps(DISK, "5. Run a drill", 1)
+    [drill] = steps(DISK, "4. Check that it signs", 1)
     desk.types(drill, desk.client, CANNOT_BE_DRILLED if desk.kind.cosigned else 0)
     desk.pays()
 
@@ -46,14 +45,15 @@ def node_for_good(desk: Operator, name: str) -> None:
     """A node is gone, and so are its words; a thief may have them."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(name, words=True)
-    desk.follow(STOLEN, "Check your exposure", desk.client, phone=name)
+    desk.follow(BACK_UP, "Check what a theft", desk.client, phone=name)
     if not is_todays(desk.kind):  # its policies have no rescue
         desk.pays()
         return
     left = next(one for one in desk.kind.members if one != name)
-    desk.follow(STOLEN, "1. Freeze the wallet", left, left, phone=name)
+    desk.follow(STOLEN, "1. Freeze the wallet", left)
+    desk.follow(STOLEN, "2. Suspend the device", left, phone=name)
     desk.lists_coins()
-    desk.follow(STOLEN, "2. Move the funds", "", desk.client, "")
+    desk.follow(RESCUE, "Without a chain backend", desk.client, "")
     desk.answered()
     desk.moved()
 
@@ -88,7 +88,7 @@ def coordinator(desk: Operator, _: str) -> None:
     """The only coordinator."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(COORDINATOR)
-    desk.follow(COORDINATORS, "Rebuild the coordinator", COORDINATOR, COORDINATOR)
+    desk.follow(DISK, "Restore a coordinator", "", COORDINATOR, COORDINATOR)
     desk.pays()
 
 
@@ -96,16 +96,16 @@ def coordinator_for_good(desk: Operator, _: str) -> None:
     """One coordinator and its words; the roster has another one."""
     desk.starts(COORDINATOR, "spare", *NODES)
     desk.loses(COORDINATOR, words=True)
-    desk.follow(COORDINATORS, "If the roster has another", desk.client)
+    desk.follow(DISK, "Restore a coordinator", desk.client, "", "")
     desk.pays()
 
 
 def every_coordinator_for_good(desk: Operator, _: str) -> None:
     """All coordinators and their words, and the client too."""
     desk.loses(COORDINATOR, "spare", desk.client, words=True)
-    start, _ = steps(RESCUE, "3. Without a coordinator", 2)
+    start = steps(RESCUE, "Without a coordinator", 6)[1]
     for name in desk.kind.members:
-        desk.types(start, name)
+        desk.types(start, name, office="home")
     desk.gathers("home")
 
 
@@ -148,12 +148,12 @@ def newest_records(desk: Operator, name: str) -> None:
 def every_disk(desk: Operator, printed: str) -> None:
     """Everything but a print and one sheet of words for each node that must sign."""
     seed_phrases = desk.burns(printed)
-    recover, _ = steps(BURNED, "2. Rebuild a node from each", 2)
+    recover, _ = steps(BURNED, "1. Restore a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-    desk.file("rescue.yaml").write_text(policy(BURNED, "3. Write a rescue policy"))
+    desk.file("rescue.yaml").write_text(policy(BURNED, "2. Write a rescue policy"))
     for name in seed_phrases:
-        start, give, insist = steps(BURNED, "4. Start the nodes", 3)
+        start, give, insist = steps(BURNED, "3. Start the nodes", 3)
         desk.types(start, name)
         desk.types(give, name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -164,11 +164,11 @@ def every_disk(desk: Operator, printed: str) -> None:
 def every_disk_but_no_words(desk: Operator, printed: str) -> None:
     """The same with the words of a coordinator and a client at hand: the wallet lives on."""
     seed_phrases = desk.burns(printed)
-    desk.follow(COORDINATORS, "Rebuild the coordinator", COORDINATOR, COORDINATOR)
-    recover, _ = steps(BURNED, "2. Rebuild a node from each", 2)
+    desk.follow(DISK, "Restore a coordinator", "", COORDINATOR, COORDINATOR)
+    recover, _ = steps(BURNED, "1. Restore a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-        start, give, insist = steps(DISK, "4. Start it and set its policy", 3)
+        *_, start, give, insist = steps(DISK, "3. Set its policy", 6)
         desk.types(start, name)
         desk.types(give, name, phone=name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -222,7 +222,7 @@ def every_copy(desk: Operator, name: str) -> None:
     root, wallet = desk.cluster.root, desk.kind.wallet
     for copy in (*root.glob(f"*.{wallet}.json"), *root.glob("*/*/backup/*")):
         copy.unlink()
-    desk.types(f"{advice('every copy of the backup, while')} --out copy.json", desk.client)
+    desk.follow("recover", "The backup is lost", desk.client)
     _pays_rebuilt(desk, name)
 
 
@@ -230,8 +230,8 @@ def _pays_rebuilt(desk: Operator, name: str) -> None:
     """A node is made again from its words and copy.json, and signs: no other is left that could stand in."""
     desk.loses(name)
     desk.cluster.start(COORDINATOR, *(one for one in NODES if one != name))
-    desk.follow(DISK, "3. Rebuild the node", name, phone=name)
-    desk.follow(DISK, "4. Start it and set its policy", name, name, "", phone=name)
+    desk.follow(DISK, "2. Restore the node", name, phone=name)
+    desk.follow(DISK, "3. Set its policy", "", "", "", name, name, "", phone=name)
     desk.starts()
     others = [one for one in desk.kind.members if one != name]
     for spare in others[desk.kind.needed - 1 :]:

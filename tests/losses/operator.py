@@ -107,13 +107,13 @@ class Operator(Machines):
             export, _, sign, finish = steps("co-sign-with-bitcoin-core", "4. Pay", 4)
             self.cosigns(export, sign, finish, self.client, *people)
         else:
-            self.follow("dead-phone", "2. Move the funds", "", "", self.client)
+            self.follow("move-to-a-new-wallet", "Pay the coins to another", "", "", "", "", self.client)
             self.answered(*people)
         self.moved()
 
     def gathers(self, at: str) -> None:
         """The nodes that run send everything away without a coordinator."""
-        [ask] = steps(RESCUE, "1. List the UTXOs", 1)
+        [ask] = steps(RESCUE, "1. Request the rescue", 1)
         self.types(ask, at, 2)
         assert "scantxoutset" in str(self.shown)
         self.lists_coins()
@@ -122,7 +122,7 @@ class Operator(Machines):
             self.types(write, at)
             self.cosigns(export, rescue, finish, at)
         else:
-            self.types(steps(RESCUE, "3. Without a coordinator", 2)[1], at)
+            self.types(steps(RESCUE, "Without a chain backend", 2)[1], at)
             self.answered()
         self.moved()
 
@@ -147,7 +147,7 @@ class Operator(Machines):
             look, say_yes, _ = steps("approve-as-a-person", "Review and reply", 3)
             self.waits(lambda look=look, person=person: self.types(look, person) or self.new())
             self.types(say_yes, person)
-        look, say_yes, *_ = steps(RESCUE, "4. Approve on each node", 4)
+        look, say_yes, _ = steps(RESCUE, "2. Approve on each node", 3)
         asked = set[str]()
         while self.asking.poll() is None:
             for name in set(self.running) - asked:

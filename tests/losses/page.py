@@ -29,10 +29,3 @@ def policy(page: str, title: str) -> str:
     """The policy that a section has."""
     [text] = re.findall(r"^```yaml\n(.*?)^```$", section(page, title), re.MULTILINE | re.DOTALL)
     return str(text)
-
-
-def advice(lost: str) -> str:
-    """The one command that the table of losses has in the row that begins so."""
-    table = (GUIDES / "recover.md").read_text(encoding="utf-8")
-    [command] = re.findall(rf"^\| {re.escape(lost)}.*`assent (.*?)`", table, re.MULTILINE)
-    return str(command)

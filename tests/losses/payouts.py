@@ -7,7 +7,6 @@ import re
 from losses.owners import DAY_S, WAITS, Owners
 from losses.page import steps
 from losses.routines import (
-    PAGE,
     approve_newcomer,
     await_question,
     epoch,
@@ -23,6 +22,8 @@ from worlds.started import RESCUE
 
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
 
+PAGE = "change-members"
+
 
 def pay_without_device(owners: Owners, lost: str) -> None:
     owners.lose(lost)
@@ -33,9 +34,7 @@ def pay_without_device(owners: Owners, lost: str) -> None:
 def replace_first_device(owners: Owners, lost: str) -> None:
     lose_first_device(owners, lost)
     suspend(owners, lost)
-    replace, join, connect, approve, treasurer_connects, take, use_chain = steps(
-        PAGE, "Replace the first device", 7
-    )
+    replace, join, connect, approve, use_chain, take = steps(PAGE, "No coordinator is left", 6)
     host, listen = owners.running[0], {"192.168.1.30:7711": f"127.0.0.1:{free_port()}"}
     inviter = owners.begins(replace, host, prompts=True, **listen)
     fingerprint, screen = introduce(owners, inviter, host, join, "new")
@@ -46,16 +45,17 @@ def replace_first_device(owners: Owners, lost: str) -> None:
         approve_newcomer(owners, approve, name, fingerprint)
     owners.until(lambda: epoch(owners) == 2, "the change counts")
     for name in owners.treasurers:
-        owners.types(treasurer_connects, name)
-    owners.types(take, "new")
+        owners.types(connect, name)
     owners.types(use_chain, "new")
+    owners.types(take, "new")
     owners.payer = "new"
     pay(owners)
 
 
 def rescue_without_first_device(owners: Owners, lost: str) -> None:
     lose_first_device(owners, lost)
-    stop, run, use_chain, rescue, look, agree, approve = steps(PAGE, "Rescue without the first device", 7)
+    stop, run, use_chain, rescue, look, agree = steps("rescue-everything", "Without a coordinator", 6)
+    *_, approve = steps("rescue-everything", "2. Approve on each node", 3)
     signers = owners.set_up.nodes[1:][: owners.set_up.threshold]
     endpoint = f"127.0.0.1:{free_port()}"
     owners.called |= {"office": signers[0], "192.168.1.10:7000": endpoint, "0.0.0.0:7000": endpoint}
@@ -82,7 +82,7 @@ def pay_without_treasurer(owners: Owners, lost: str) -> None:
 
 
 def replace_treasurer(owners: Owners, lost: str, delay_s: int) -> None:
-    replace, join, approve, _ = steps(PAGE, "Replace a treasurer", 4)
+    replace, join, approve = steps(PAGE, "Replace a treasurer", 3)
     host = owners.running[0]
     inviter = owners.begins(replace, host, prompts=True, ben=lost)
     fingerprint, _ = introduce(owners, inviter, host, join, "cara")
@@ -99,7 +99,8 @@ def pay_with_successor(owners: Owners, lost: str) -> None:
 
 
 def pay_without_till(owners: Owners, lost: str) -> None:
-    remove, approve, add, join = steps(PAGE, "Replace a till", 4)
+    remove, approve = steps(PAGE, "Remove a member", 2)
+    _, _, add, _, join = steps(PAGE, "Add or replace a member", 5)
     host, [other] = owners.first, other_owners(owners)
     fingerprint, _ = introduce(owners, owners.begins(add, host, prompts=True, till2=lost), host, join, lost)
     approve_newcomer(owners, approve, other, fingerprint)
@@ -119,7 +120,7 @@ def free_locked_company(owners: Owners, lost: str) -> None:
     owners.lose(lost)
     replace_treasurer(owners, lost, 14 * DAY_S)
     pay(owners)
-    upgrade, look, consent = steps(PAGE, "Free a locked company", 3)
+    upgrade, look, consent = steps(PAGE, "A company has only two", 3)
     for name in owners.running:
         owners.types(upgrade, name, WAITS, ADDRESS=RESCUE)
     for name in owners.treasurers:

@@ -13,14 +13,13 @@ from losses.page import steps
 from losses.set_ups import AMOUNTS, SOLO, TIERS
 from worlds.started import RESCUE
 
-PAGE = "lose-a-device-or-person"
 NEW_ADDRESS = FRIEND
 """An address that no policy names."""
 
 
 def suspend(owners: Owners, lost: str) -> None:
     """Switch the spare on if it is needed, and suspend the lost device on each running node."""
-    switch_on, suspend = steps(PAGE, "Suspend a lost device", 2)
+    switch_on, suspend = steps("replace-a-device", "Suspend a lost device", 2)
     if owners.set_up.name != "company" and lost != owners.spare:
         owners.types(switch_on, owners.spare)
         owners.running.append(owners.spare)
@@ -30,7 +29,7 @@ def suspend(owners: Owners, lost: str) -> None:
 
 def request_payment(owners: Owners) -> None:
     """Request that everything be paid to the new address, and have everybody approve who is asked."""
-    pay, approve, look, agree = steps(PAGE, "Pay the coins to a new wallet", 4)
+    pay, approve, look, agree, _ = steps("move-to-a-new-wallet", "Pay the coins to another", 5)
     payment = owners.types(pay, owners.payer, WAITS, ADDRESS=NEW_ADDRESS)["payment"]
     shown = {"ID": payment["request_id"], "NUMBER": payment["number"]}
     for name in owners.treasurers[-2:]:
@@ -118,7 +117,7 @@ def other_owners(owners: Owners) -> list[str]:
 
 def move_phone_to_computer(owners: Owners) -> None:
     """Recover the phone's node on an empty device, from its seed phrase and a backup."""
-    recover, new_policy, set_policy, run, end_quarantine = steps(PAGE, "Move a phone to a computer", 5)
+    recover, new_policy, set_policy, run, end_quarantine = steps("restore-a-device", "Move a phone", 5)
     home, data = owners.root / "phone", owners.root / "phone" / ".local"
     owners.switch_off("phone")
     shutil.copy(data / "share/assent/regtest/backup/savings.json", home)

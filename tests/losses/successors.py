@@ -70,7 +70,7 @@ def free_locked_shop(owners: Owners, lost: str) -> None:
 
 def propose_and_approve(owners: Owners, lost: str) -> None:
     """Invite the successor on a remaining node, and have as few others approve as the change needs."""
-    replace, join = steps(PAGE, "A device is lost", 2)
+    replace, join = steps(PAGE, "Invite the new device", 2)
     [approve] = steps(PAGE, "Approve a change", 1)
     host, is_first = owners.running[0], lost == owners.first
     is_recovered = is_first and owners.set_up in (SOLO, TIERS)

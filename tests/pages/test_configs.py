@@ -192,16 +192,15 @@ def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]
 def test_the_page_shows_the_loss_that_locks_the_personal_set() -> None:
     nodes = tuple(Signer(role, role, shipped(file_of(role))) for role in PERSONAL)
     (remark,) = lint_node_losses(2, nodes, now_ms=NOW_MS)
-    assert remark.text in " ".join((GUIDES / "dead-phone.md").read_text(encoding="utf-8").split())
+    assert remark.text in " ".join((GUIDES / "back-up.md").read_text(encoding="utf-8").split())
 
 
 def test_the_pages_quote_what_is_computed() -> None:
-    """docs/guides/dead-phone.md and enterprise-3-of-5.md."""
+    """docs/guides/back-up.md and enterprise-3-of-5.md."""
     pages = {
-        page: (GUIDES / f"{page}.md").read_text(encoding="utf-8")
-        for page in ("dead-phone", "enterprise-3-of-5")
+        page: (GUIDES / f"{page}.md").read_text(encoding="utf-8") for page in ("back-up", "enterprise-3-of-5")
     }
-    for page, roles, stolen in (("dead-phone", PERSONAL, "phone"), ("enterprise-3-of-5", ENTERPRISE, "cold")):
+    for page, roles, stolen in (("back-up", PERSONAL, "phone"), ("enterprise-3-of-5", ENTERPRISE, "cold")):
         (loss,) = [
             loss
             for loss in surveyed(roles).losses
@@ -213,4 +212,4 @@ def test_the_pages_quote_what_is_computed() -> None:
     (kept,) = [kept for kept in surveyed(PERSONAL).kept if kept.lost == ("phone",)]
     assert dict(kept.places)["friends"] == BTC
     shown = f"without phone: a stranger up to {BTC // 10:_}; friends up to {BTC:_}; rescue\n"
-    assert shown in pages["dead-phone"]
+    assert shown in pages["back-up"]

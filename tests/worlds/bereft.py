@@ -1,4 +1,4 @@
-"""A ready set-up in memory whose owners do what docs/guides/lose-a-device-or-person.md says after a loss."""
+"""A ready set-up in memory whose owners do what docs/guides/recover.md says after a loss."""
 
 from __future__ import annotations
 
