@@ -267,7 +267,7 @@ def tables() -> tuple[Table, ...]:
         *(
             ()
             if RELEASE_2
-            else ("set ASSENT_RELEASE_2 to compare with that release (docs/internals/test-inputs.md)",)
+            else ("set ASSENT_RELEASE_2 to compare with that release (CONTRIBUTING.md)",)
         ),
     )
     columns = ("what", "today", "release 2", "ratio", "lowest", "highest", "met")

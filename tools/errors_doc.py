@@ -22,7 +22,6 @@ In Python, the same values are the exception's class name, `code`, text and `exi
 Programs should test `code`, which does not change; `text` may be reworded in any release.
 An error with no specific code has the default code of its class, and a later release may give it a specific one.
 An internal error has the kind and code `bug`, and exit code 1.
-A running node of release 3 or earlier reports only default codes.
 """
 
 _RESERVED = {"Refused": {"already-broadcast"}}

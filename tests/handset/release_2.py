@@ -13,7 +13,7 @@ from e2e.terminals import PROGRAM, Person, Terminal
 from handset.holding import STARTS_S, Held
 
 RELEASE_2 = os.environ.get("ASSENT_RELEASE_2", "")
-"""The `assent` of a checkout of release 2 in which `make phone` was run (docs/internals/test-inputs.md)."""
+"""The `assent` of a checkout of release 2 in which `make phone` was run (CONTRIBUTING.md)."""
 
 ASKED = r"The two words that only (\S+) shows"
 

@@ -1,4 +1,4 @@
-"""The page that users rely on names every kind of record and every exit code."""
+"""The pages that users rely on name every kind of record and every exit code."""
 
 import re
 from pathlib import Path
@@ -6,20 +6,21 @@ from pathlib import Path
 from cluster import errors
 from cluster.protocol.records.table import all_kinds
 
-PAGE = Path(__file__).parents[2].joinpath("docs/reference/compatibility.md").read_text()
+REFERENCE = Path(__file__).parents[2] / "docs/reference"
 
 
-def section(title):
-    return PAGE.split(f"\n## {title}\n")[1].split("\n## ")[0]
+def section(page, title):
+    return (REFERENCE / page).read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
 
 
 def test_it_names_every_kind_of_record():
-    table = section("Records").split("|---|---|")[1]
+    table = section("file-formats.md", "Records").split("|---|---|")[1]
     assert sorted(re.findall(r"`([a-z-]+)`", table)) == sorted(all_kinds())
 
 
 def test_it_names_every_exit_code():
     raised = {getattr(errors, name).exit_code for name in errors.__all__ if name[0].isupper()}
-    named = {int(code) for code in re.findall(r"^\| (\d+) \|", section("Exit codes"), re.MULTILINE)}
+    table = section("exit-codes.md", "Exit codes")
+    named = {int(code) for code in re.findall(r"^\| (\d+) \|", table, re.MULTILINE)}
     assert raised <= named
     assert named == raised | {0, 130}

@@ -1,4 +1,4 @@
-"""A change of a wire or storage format needs a new release with its own sample (docs/reference/compatibility.md)."""
+"""A change of a wire or storage format needs a new release with its own sample (CONTRIBUTING.md)."""
 
 import re
 from importlib.metadata import version
@@ -14,7 +14,7 @@ from cluster.protocol.messages.tails import Field
 
 RULE = (
     f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "
-    "run `make sample`, and add the release to docs/reference/compatibility.md; "
+    "run `make sample`, and add the release to docs/guides/upgrade.md; "
     f"if {VERSION} is not released yet, run `make sample REPLACE=1` instead"
 )
 
@@ -57,7 +57,7 @@ def test_every_release_has_its_sample():
 
 
 def test_every_release_is_listed_and_the_last_is_this_program():
-    page = (ROOT / "docs/reference/compatibility.md").read_text()
+    page = (ROOT / "docs/guides/upgrade.md").read_text()
     table = page.split("\n## Releases\n")[1].split("---|\n")[1].split("\n\n")[0]
     rows = [[cell.strip() for cell in line.split("|")[1:]] for line in table.splitlines()]
     assert [int(row[0]) for row in rows] == list(range(1, RELEASE + 1))

@@ -19,7 +19,7 @@ class StatusQuery(Extensible, frozen=True):
 
     An approver asks for the open requests (no id), for a request or wallet (by id), or for a request's state.
     It can also ask for the announced policy `changes`, or for one `change` by using its id as the request id.
-    From revision 4 on, `nodes` gives it the state of the cluster.
+    `nodes` gives it the state of the cluster.
     """
 
     want: Code
