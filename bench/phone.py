@@ -264,11 +264,7 @@ def tables() -> tuple[Table, ...]:
         f"medians of {STARTS} starts, {WAITS} waits and {PAYMENTS} payments; load {os.getloadavg()[0]:.1f}",
         "CPU and memory (anonymous and shared, without mapped files) are those of the page's process, with its workers",
         "limits: 9 MB, then 0 bytes; 1.1 times release 2 for the CPU to connect and the memory after a start",
-        *(
-            ()
-            if RELEASE_2
-            else ("set ASSENT_RELEASE_2 to compare with that release (CONTRIBUTING.md)",)
-        ),
+        *(() if RELEASE_2 else ("set ASSENT_RELEASE_2 to compare with that release (CONTRIBUTING.md)",)),
     )
     columns = ("what", "today", "release 2", "ratio", "lowest", "highest", "met")
     has_failed = any(cells[-1] == "NO" for cells in rows)
