@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -38,8 +38,9 @@ help:
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
 	@echo "make simulate-channels SEEDS=1-1000  a channel against a hostile host, peer and members; SEEDS=7 tells one story"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
-	@echo "make lock         resolve the dependencies again into the three requirements*.lock"
+	@echo "make lock         resolve the dependencies again into requirements*.lock and tools/site.lock"
 	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages), man page and units"
+	@echo "make site         the manual as a searchable site in build/site; fails on a broken link"
 	@echo "make phone        the phone's page in build/phone, from packages of the usual registries (phone/README.md)"
 	@echo "make wheel        the program with the phone's page inside, in dist/"
 	@echo "make shell        the page as the app for iOS and Android carries it (phone/shell/README.md)"
@@ -171,16 +172,17 @@ bench: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m bench
 
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --only-binary :all: \
-	--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" pyproject.toml
+	--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock"
 # uv keeps the versions and hashes that its output file has, so a user's lock starts as a copy of the developers'.
 # hatchling is there to build Assent itself without a download that no hash covers.
 user_lock = cp requirements-dev.lock .venv/new.lock && echo hatchling | \
-	$(COMPILE) - --extra demo --extra http --extra vss $(2) -o .venv/new.lock && mv .venv/new.lock $(1)
+	$(COMPILE) pyproject.toml - --extra demo --extra http --extra vss $(2) -o .venv/new.lock && mv .venv/new.lock $(1)
 
 lock: $(READY)
-	@$(COMPILE) --all-extras -o requirements-dev.lock
+	@$(COMPILE) pyproject.toml --all-extras -o requirements-dev.lock
 	@$(call user_lock,requirements.lock)
 	@$(call user_lock,requirements-camera.lock,--extra camera)
+	@echo 'zensical == 0.1.6' | $(COMPILE) - -o tools/site.lock
 
 docs: $(READY)
 	@$(PY) -m policy.explaining.reference > docs/reference/policy.md.new && mv docs/reference/policy.md.new docs/reference/policy.md
@@ -189,11 +191,22 @@ docs: $(READY)
 	@$(PY) -m tools.config_doc > docs/reference/config.md.new && mv docs/reference/config.md.new docs/reference/config.md
 	@$(PY) -m tools.errors_doc > docs/reference/error-codes.md.new && mv docs/reference/error-codes.md.new docs/reference/error-codes.md
 	@$(PY) -m tools.python_doc > docs/reference/python.md.new && mv docs/reference/python.md.new docs/reference/python.md
+	@$(PY) -m tools.metrics_doc > docs/reference/metrics.md.new && mv docs/reference/metrics.md.new docs/reference/metrics.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 	@$(PY) -m tools.deploy_units
 
+# The site's generator has an environment of its own, so that its libraries stay out of Assent's locks.
+build/site-env/ready: tools/site.lock
+	@python=$$(sh tools/find-python) && "$$python" -m venv --clear $(@D)
+	@$(@D)/bin/python -m tools.locked $<
+	@touch $@
+
+site: build/site-env/ready
+	@build/site-env/bin/zensical build --clean --strict
+	@echo "to read and search it: python3 -m http.server --bind 127.0.0.1 --directory build/site"
+
 clean:
-	@rm -rf build dist phone/shell/www .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis *.egg-info
+	@rm -rf build dist phone/shell/www .cache .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis *.egg-info
 	@find . -name __pycache__ -type d -not -path './.venv/*' -prune -exec rm -rf {} +
 
 distclean: clean

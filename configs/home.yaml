@@ -1,7 +1,7 @@
 # Personal 2-of-3: the home server. It is always on and unattended, so it approves everyday payments automatically,
 # tracks the budgets, and makes large ones wait for the offline laptop. Use it with phone.yaml and offline.yaml.
 # Copy it, put your own addresses under `lists`, and activate it with `assent policy set home.yaml`.
-# docs/policy.md explains every key. An unknown key or an ambiguous value is an error.
+# docs/reference/policy.md explains every key. An unknown key or an ambiguous value is an error.
 
 schema: 1            # the version of the policy language
 name: home

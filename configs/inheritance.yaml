@@ -1,5 +1,5 @@
 # The offline laptop of a wallet with two recovery leaves. With one it spends alone after a year of inactivity, with
-# the other together with an heir. docs/howto/inheritance.md creates the wallet and explains when each leaf unlocks.
+# the other together with an heir. docs/guides/inheritance.md creates the wallet and explains when each leaf unlocks.
 
 schema: 1
 name: inheritance

@@ -1,4 +1,4 @@
-# For each node of a 2-of-3 that pays only Lightning invoices (docs/howto/pay-an-invoice.md). Small invoices go to any
+# For each node of a 2-of-3 that pays only Lightning invoices (docs/guides/pay-an-invoice.md). Small invoices go to any
 # payee, known nodes may receive more, and the owner is asked about the rest.
 
 schema: 1

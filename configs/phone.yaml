@@ -46,7 +46,7 @@ tiers:
 rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds can go there even while frozen
 
 # A phone has no chain backend. To write a rule such as `when: {balance_share_above: 10%}`, name nodes that have
-# `oracle: true`, each with its 64 hex digits. See docs/policy.md#oracles.
+# `oracle: true`, each with its 64 hex digits. See docs/reference/policy.md#oracles.
 # chain:
 #   oracles:
 #     home: KEY

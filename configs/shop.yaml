@@ -1,5 +1,5 @@
 # A till that holds a share and signs nothing, whoever asks or approves. It shows addresses. The shop set-up does not
-# use this policy: its till holds no share. See docs/howto/take-payments-in-a-shop.md.
+# use this policy: its till holds no share. See docs/guides/take-payments-in-a-shop.md.
 #
 # True threshold: a 2-of-3 with this till is a 2-of-2 of the other nodes, so losing either stops all payments. A thief
 # is not bound by this policy: the till's share and any one other can spend everything.

@@ -39,7 +39,7 @@ class OnlyCoordinator(Event, frozen=True):
         """Return what is left if that coordinator is lost."""
         return (
             f"note: {self.name} is the only coordinator; if its device is lost, only the rescue pays until it is "
-            "recovered (see `assent pages a-dead-coordinator`)"
+            "recovered (see `assent pages restore-a-device`)"
         )
 
 

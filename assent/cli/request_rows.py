@@ -170,7 +170,7 @@ def after_rejection(approvals: Approvals | None) -> str:
     verb = "may still be able to" if approvals is None else "can still"
     return (
         f"others {verb} sign this payment without you; "
-        "to stop it, ask them to reject it too, or freeze the wallet (`assent pages freeze-everywhere`)"
+        "to stop it, ask them to reject it too, or freeze the wallet (`assent pages stolen-device`)"
     )
 
 

@@ -55,7 +55,7 @@ def _flag(name: str, about: str) -> _Decorator:
 @_flag(
     "--accept-policies", "Go on although a node has another policy for the successor, or does not report it."
 )
-@_text("--fee", "RATE", "Fee rate, such as 3sat/vB (default: estimated from recent blocks).")
+@_text("--fee", "RATE", "Fee rate, such as 3sat/vB (default: the chain backend's estimate).")
 @_text(
     "--up-to",
     "AMOUNT",

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. `assent pages reference/alerts` says what to do about each alert.
+# Alert rules for Prometheus. `assent pages reference/alert-rules` says what to do about each alert.
 # After a change, run `promtool test rules alerts_test.yml`.
 groups:
   - name: assent

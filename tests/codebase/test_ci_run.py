@@ -45,7 +45,7 @@ def test_packages_are_installed_as_root_or_by_sudo(tmp_path, uid, has_sudo):
 
 def test_a_user_who_can_install_nothing_still_runs_the_checks_and_tests(tmp_path):
     calls = run_gate(tmp_path, 1001, has_sudo=False)
-    assert calls[-2].endswith("--output-sync check conformance")
+    assert calls[-2].endswith("--output-sync check conformance site")
     assert calls[-1] == "make test TIER=ci"
 
 

@@ -1,6 +1,6 @@
 """Run the shell blocks of a manual page in order, with real processes.
 
-A block marked `sh` must succeed, `sh (exit N)` must exit with N, and `sh setup` is skipped. Unlike a reader, the
+A block marked `sh` must succeed, unless it ends with the comment `# exits with N`. Unlike a reader, the
 runner fills in `ID` from `assent pending`, uses a free port, and sets the cheapest key derivation.
 """
 
@@ -22,7 +22,7 @@ from worlds.waiting import eventually
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
-_BLOCK = re.compile(r"^```sh(?P<how>[^\n]*)\n(?P<body>.*?)^```$", re.MULTILINE | re.DOTALL)
+_BLOCK = re.compile(r"^```sh\n(?P<body>.*?)^```$", re.MULTILINE | re.DOTALL)
 _WORD = re.compile(r"[0-9]+\. ([a-z]+)")
 
 
@@ -49,10 +49,8 @@ def blocks(path: Path) -> Iterator[Block]:
     """Yield the blocks of a page that are to be run."""
     text = path.read_text()
     for match in _BLOCK.finditer(text):
-        how = match["how"].strip()
-        if how != "setup":
-            code = int(how.removeprefix("(exit ").removesuffix(")")) if how else 0
-            yield Block(text.count("\n", 0, match.start()) + 1, match["body"], code)
+        code = re.search(r"# exits with (\d+)$", match["body"])
+        yield Block(text.count("\n", 0, match.start()) + 1, match["body"], int(code[1]) if code else 0)
 
 
 @dataclass

@@ -39,11 +39,6 @@ def symptoms() -> str:
     return "\n".join(re.findall(r"^\| (.*?) \|", read("docs/guides/troubleshooting.md"), re.MULTILINE))
 
 
-def test_the_readme_lists_every_top_level_page() -> None:
-    table = read("README.md").partition("## Documentation")[2]
-    assert [page.name for page in (ROOT / "docs").glob("*.md") if f"(docs/{page.name})" not in table] == []
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_every_command_and_option_exists(page: str) -> None:

@@ -55,16 +55,8 @@ def mentioned(page: str) -> list[str]:
 PROFILES = [(page, text) for page in PAGES for text in blocks(page, "yaml")]
 
 
-def test_the_pages_that_others_link_to_are_there() -> None:
-    assert set(PAGES) >= {
-        "README.md", "allow-a-payee.md", "raise-a-limit.md", "enterprise-3-of-5.md",
-        "take-payments-in-a-shop.md", "subscription-grant.md", "dead-phone.md",
-    }  # fmt: skip
-
-
-def test_the_index_names_every_page_and_every_profile() -> None:
-    index = PAGES["README.md"]
-    assert [page for page in PAGES if page != "README.md" and f"({page})" not in index] == []
+def test_the_reference_names_every_profile() -> None:
+    index = (GUIDES.parent / "reference/ready-policies.md").read_text(encoding="utf-8")
     assert [name for name in NAMES if f"{name.rpartition('/')[2]}.yaml" not in index] == []
 
 

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
+
+from assent.cli.manual.names import all_files, named
+from assent.cli.manual.passages import passages
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
@@ -13,8 +17,7 @@ PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 
 def headings(page: Path) -> set[str]:
     """A page's headings as links name them: in small letters, with hyphens for blanks."""
-    titles = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+    return {passage.anchor for passage in passages(page.read_text(encoding="utf-8"))}
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -31,3 +34,15 @@ def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
     packages = "assent|cluster|policy|chain|taproot|frost|musig2|curve|tests|tools|bench|phone|examples"
     paths = re.findall(rf"`((?:{packages})/[\w/]+\.(?:py|mjs))`", page.read_text(encoding="utf-8"))
     assert [path for path in paths if not (ROOT / path).exists()] == []
+
+
+def test_every_page_that_the_program_names_exists() -> None:
+    pattern = r"docs/[a-z/0-9-]+\.md(#[a-z0-9-]+)?|assent pages [a-z][a-z/0-9.#-]*`"
+    frozen = ":!cluster/features/pairing/protocol/earlier_policies.py"
+    command = ["git", "grep", "-IohE", pattern, "--", ".", ":!tests", frozen]
+    mentions = set(subprocess.check_output(command, cwd=ROOT, text=True).splitlines())
+    files = all_files()
+    for mention in mentions:
+        name, _, heading = mention.removeprefix("assent pages ").rstrip("`").partition("#")
+        assert (ROOT / name).exists() if name.startswith("docs/") else named(name, files), mention
+        assert not heading or heading in headings(files[named(name, files)[0]]), mention

@@ -16,7 +16,8 @@ _ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|ma
 
 def threat_tests():
     """Return the names of the test functions and test files that the threat model relies on."""
-    text = (Path(__file__).parents[2] / "docs/security/threats.md").read_text(encoding="utf-8")
+    pages = Path(__file__).parents[2].glob("docs/security/*-threats.md")
+    text = "".join(page.read_text(encoding="utf-8") for page in pages)
     return set(re.findall(r"`(?:tests/[\w/]+/)?(test_\w+(?:\.py)?)`", text))
 
 

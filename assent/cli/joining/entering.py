@@ -43,7 +43,7 @@ _NEEDS_CHAIN = (
 _PHONES = """
 A phone cannot reach this coordinator until the change counts. If the change needs a phone's approval, carry it by file:
   1. On the node that proposed it, run `assent member export members.json`.
-  2. On the phone, load that file under Members, approve, and choose "Save this phone's file".
+  2. On the phone, load that file under Members, approve, and choose "Save this device's file".
   3. On that node, run `assent member import` with the phone's file.
 Do this now, or the delay is the long one. A phone with a share signs only after the delay, so repeat it then.
 Once the change counts, run `assent phone link` here, and open the link on each phone."""

@@ -18,6 +18,9 @@ __all__ = ["Match", "search"]
 MAX_QUERY_LENGTH = 1_000
 _MAX_MATCHES, _MAX_PER_PAGE = 8, 2
 
+_LINES_PER_ROW = 10
+"""A long passage is indexed in pieces, or a word in a long table would count for almost nothing."""
+
 _WEIGHTS = {"start": 1.0, "guides": 1.0, "reference": 0.8, "security": 0.8, "internals": 0.7}
 """Most people who search want to do something, so a guide comes before an equally good page of internals."""
 
@@ -74,8 +77,8 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
             page, anchor, title, heading, excerpt = index.execute(
                 _SHOWN, (" OR ".join(terms), row)
             ).fetchone()
-            per_page[page] += 1
-            if per_page[page] <= _MAX_PER_PAGE:
+            if per_page[page] < _MAX_PER_PAGE and all(match.page != page + anchor for match in matches):
+                per_page[page] += 1
                 matches.append(Match(page + anchor, f"{title} > {heading}" if anchor else title, excerpt))
             if len(matches) == _MAX_MATCHES:
                 break
@@ -96,7 +99,10 @@ def _rows(pages: Mapping[str, str]) -> Iterator[tuple[str, str, str, str, str, f
         parts, weight = passages(text), _WEIGHTS[name.partition("/")[0]]
         for part in parts:
             anchor = f"#{part.anchor}" if part.level > 1 else ""
-            yield _plain(parts[0].heading), _plain(part.heading), _plain(part.body), name, anchor, weight
+            lines = [line for line in part.body.splitlines() if line]
+            for start in range(0, len(lines), _LINES_PER_ROW):
+                body = " ".join(lines[start : start + _LINES_PER_ROW])
+                yield _plain(parts[0].heading), _plain(part.heading), _plain(body), name, anchor, weight
 
 
 def _plain(markdown: str) -> str:

@@ -39,7 +39,7 @@ def fee_options(within: int) -> Callable[[_Command], _Command]:
         "--fee",
         default="",
         metavar="RATE",
-        help="Fee rate, such as 3sat/vB (default: estimated from recent blocks).",
+        help="Fee rate, such as 3sat/vB (default: the chain backend's estimate).",
     )
     target = click.option(
         "--within",

@@ -325,7 +325,7 @@ def test_without_money_in_channels_every_finding_is_a_reminder():
 
 def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
     codes = set(re.findall(r'"(channel-[a-z-]+)"', Path(channel_findings.__file__).read_text()))
-    pages = ("guides/monitor.md", "reference/alerts.md")
+    pages = ("guides/monitor.md", "reference/alert-rules.md")
     page = "".join((REPOSITORY / "docs" / name).read_text() for name in pages)
     assert codes == set(re.findall(r"^\| `(channel-[a-z-]+)`", page, re.MULTILINE))
     assert codes == {code for code in ProblemCode if code.startswith("channel-")}

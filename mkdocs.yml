@@ -1,0 +1,161 @@
+# The settings of `make site`. The site loads nothing from other hosts, so it uses the reader's own fonts.
+site_name: Assent
+site_dir: build/site
+
+theme:
+  font: false
+  features: [navigation.tabs, navigation.sections, navigation.indexes, navigation.footer, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+
+# Only syntax that GitHub reads in the same way. The defaults would take `$`, `^` and `~` for markup.
+markdown_extensions:
+  - tables
+  - toc: {permalink: true}
+  - pymdownx.highlight
+  - pymdownx.superfences
+
+validation: {invalid_links: true, invalid_link_anchors: true}
+
+nav:
+  - Home: README.md
+  - Start:
+      - start/README.md
+      - start/concepts.md
+      - start/tutorial.md
+      - start/manual-setup.md
+  - Guides:
+      - guides/README.md
+      - Set up:
+          - guides/install.md
+          - guides/start-and-join.md
+          - guides/three-tiers.md
+          - guides/pay-as-a-couple.md
+          - guides/enterprise-3-of-5.md
+          - guides/use-mainnet.md
+          - guides/back-up.md
+          - guides/your-own-node.md
+          - guides/choose-a-scheme.md
+          - guides/co-sign-with-bitcoin-core.md
+          - guides/inheritance.md
+      - Pay:
+          - guides/pay.md
+          - guides/approve-as-a-person.md
+          - guides/pay-from-a-script.md
+          - guides/dashboard.md
+          - guides/keep-the-books.md
+      - Policies:
+          - guides/allow-a-payee.md
+          - guides/raise-a-limit.md
+          - guides/try-a-policy.md
+          - guides/subscription-grant.md
+          - guides/a-rule-on-the-balance.md
+      - Devices and members:
+          - guides/on-a-phone.md
+          - guides/air-gapped-signer.md
+          - guides/a-live-stick.md
+          - guides/change-members.md
+          - guides/replace-a-device.md
+      - Lightning:
+          - guides/pay-an-invoice.md
+          - guides/hold-a-channel.md
+          - guides/be-paid.md
+          - guides/fund-an-lnd-channel.md
+      - Programs:
+          - guides/tokens.md
+          - guides/webhooks.md
+          - guides/take-payments-in-a-shop.md
+      - Operate:
+          - guides/run-a-node.md
+          - guides/run-with-compose.md
+          - guides/monitor.md
+          - guides/run-an-oracle.md
+          - guides/keep-state-elsewhere.md
+          - guides/audit-a-cluster.md
+          - guides/upgrade.md
+          - guides/troubleshooting.md
+      - Recover:
+          - guides/recover.md
+          - guides/stolen-device.md
+          - guides/restore-a-device.md
+          - guides/all-devices-lost.md
+          - guides/a-restored-disk.md
+          - guides/move-to-a-new-wallet.md
+          - guides/rescue-everything.md
+          - guides/recover-channels.md
+  - Reference:
+      - reference/README.md
+      - Commands and settings:
+          - reference/commands.md
+          - reference/config.md
+          - reference/policy.md
+          - reference/ready-policies.md
+          - reference/glossary.md
+      - Programs and monitoring:
+          - reference/python.md
+          - reference/api.md
+          - reference/events.md
+          - reference/exit-codes.md
+          - reference/error-codes.md
+          - reference/metrics.md
+          - reference/alert-rules.md
+      - Formats:
+          - reference/compatibility.md
+          - reference/file-formats.md
+          - reference/messages.md
+  - Security:
+      - security/README.md
+      - Overview:
+          - security/limits.md
+          - security/threats.md
+          - security/auditing.md
+      - Threats by feature:
+          - security/signing-threats.md
+          - security/policy-threats.md
+          - security/machine-threats.md
+          - security/device-threats.md
+          - security/member-threats.md
+          - security/wallet-threats.md
+          - security/program-threats.md
+          - security/lightning-threats.md
+  - Internals:
+      - internals/README.md
+      - Overview:
+          - internals/architecture.md
+          - internals/codebase.md
+          - internals/performance.md
+          - internals/test-inputs.md
+      - Protocol and storage:
+          - internals/keys-and-secrets.md
+          - internals/wallets-and-schemes.md
+          - internals/the-wire.md
+          - internals/members.md
+          - internals/resharing.md
+          - internals/backups-and-epochs.md
+          - internals/rollback.md
+          - internals/state-stores.md
+      - Signer and coordinator:
+          - internals/one-signature.md
+          - internals/policy.md
+          - internals/time.md
+          - internals/freeze-and-rescue.md
+          - internals/coordinators.md
+      - Optional features:
+          - internals/joining.md
+          - internals/the-phone.md
+          - internals/air-gapped-signer.md
+          - internals/oracles.md
+          - internals/proofs-and-audits.md
+      - Lightning:
+          - internals/channels.md
+          - internals/channel-payments.md
+          - internals/channel-duties.md
+          - internals/channel-members.md
+          - internals/channel-recovery.md
+          - internals/swaps.md
+      - Client:
+          - internals/payments.md
+          - internals/addresses.md
+          - internals/the-chain.md
+          - internals/programs.md
