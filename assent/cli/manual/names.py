@@ -60,8 +60,8 @@ def all_files() -> dict[str, Path]:
 def named(name: str, files: dict[str, Path]) -> list[str]:
     """Return the full names that `name` can mean, the likeliest first. It may be a path from a page's link."""
     name = name.removeprefix("docs/").removeprefix("configs/").removeprefix("../")
-    if name in SECTIONS:
-        return [f"{name}/README"]
+    if (section := name.removesuffix("/")) in SECTIONS:  # `security` also names a company's policy
+        return [*_matching(name, files), f"{section}/README"]
     if name.removesuffix(".md") == "README":
         return ["README"]
     return _matching(name, files) or _matching(_present_name(name), files)

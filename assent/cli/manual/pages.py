@@ -28,7 +28,7 @@ _FILE_NAME = re.compile(r"(?!(config|service)\.yaml$)\S+\.(md|ya?ml|json)")
 def pages(call: Call, *, name: tuple[str, ...], must_search: bool) -> None:
     """Print the manual page, built-in policy or monitoring file called NAME, or search the manual for WORDS.
 
-    Without either, list all names. The sections are start, guides, reference, security and internals.
+    Without either, list all names. The sections are start/, guides/, reference/, security/ and internals/.
     PAGE#HEADING prints one part of a page.
 
     \b

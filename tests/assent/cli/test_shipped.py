@@ -27,6 +27,7 @@ def pages(capsys):
     ("name", "folder", "file"),
     [
         ("start", "docs", "start/README.md"),
+        ("security/", "docs", "security/README.md"),
         ("policy", "docs", "reference/policy.md"),
         ("design/policy", "docs", "internals/policy.md"),
         ("../internals/policy.md", "docs", "internals/policy.md"),
