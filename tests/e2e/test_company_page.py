@@ -66,7 +66,7 @@ def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path,
     assert "1 of 2 treasurers; ben or cara must approve" in screen
     paying.see("1 of 2 treasurers; ben or cara must approve")
     page.until("payments invoice-17", "home", "1 of 2 treasurers; ben or cara must approve")
-    assert "spare" not in paying.screen
+    assert "spare" not in re.sub(r"match words: .*", "", paying.screen)  # it is also a BIP 39 word
     paying.kill()
     page.let_pass(60 * HOUR_S)
     page.until("pending", second, "1 of 2 treasurers")

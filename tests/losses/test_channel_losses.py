@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.host_requests import RecoverChannels, Se
 
 
 def test_every_row_about_channels_names_a_test_that_exists():
-    rows = re.findall(r"^\| (.*?) \|", section("recover-channels", "What was lost?"), re.MULTILINE)[1:]
+    rows = re.findall(r"^\| (.*?) \|", section("recover-channels", "Find your case"), re.MULTILINE)[1:]
     design = (REPOSITORY / "docs/internals/channel-recovery.md").read_text()
     tests = dict(re.findall(r"^- (.*?): (.*)", design.partition("## Tests of each loss")[2], re.MULTILINE))
     code = "\n".join(path.read_text() for path in (REPOSITORY / "tests").rglob("test_*.py"))

@@ -57,7 +57,7 @@ def policy_upgrade(
     out: Path | None,
     yes: bool,
 ) -> None:
-    """Propose today's version of the ready policy that an earlier release gave this node.
+    """Propose today's version of this node's ready policy.
 
     Your payees, rescue address and own edits are kept. If something cannot be kept, the command names it and
     stops. Like any looser policy, the new one waits for consents and a cooldown. Run the command on each node;
