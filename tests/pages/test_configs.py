@@ -139,7 +139,7 @@ def signs(roles: tuple[str, ...], place: str, sats: int) -> tuple[set[str], set[
 
 
 def test_who_signs_what_of_the_personal_set() -> None:
-    """As docs/guides/README.md says."""
+    """As docs/reference/ready-policies.md says."""
     both = {"home+phone", "home+offline"}
     assert signs(PERSONAL, "friends", BTC // 100) == ({"home+phone"}, both)
     assert signs(PERSONAL, "friends", BTC // 10) == (set(), both)

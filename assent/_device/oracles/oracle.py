@@ -204,7 +204,7 @@ def standalone_problems(datadir: DataDir) -> list[Problem]:
         ]
     text, do = (
         f"the oracle signs nothing: {one_line(silent)}",
-        "see the table in `assent pages run-an-oracle`",
+        "see `assent pages run-an-oracle#when-an-oracle-is-silent`",
     )
     return [Problem(ProblemCode.OWN_ORACLE_SILENT, text, do)] if silent else []
 

@@ -98,7 +98,7 @@ RemoveIPC=yes
 """
 
 _HEADING = "Written by `assent service install`. After changing config.yaml or service.yaml, run it again with --force."
-_DOCUMENTATION = "# `assent pages run-a-node` explains the settings."
+_DOCUMENTATION = "# `assent pages run-a-node` is the guide to this service."
 
 
 def unit_text(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from assent._device.shipped import shipped
@@ -59,7 +60,7 @@ def all_files() -> dict[str, Path]:
 
 def named(name: str, files: dict[str, Path]) -> list[str]:
     """Return the full names that `name` can mean, the likeliest first. It may be a path from a page's link."""
-    name = name.removeprefix("docs/").removeprefix("configs/").removeprefix("../")
+    name = re.sub(r"^(\.\.?/)?(docs/|configs/|deploy/)?", "", name)
     if (section := name.removesuffix("/")) in SECTIONS:  # `security` also names a company's policy
         return [*_matching(name, files), f"{section}/README"]
     if name.removesuffix(".md") == "README":

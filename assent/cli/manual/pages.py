@@ -18,7 +18,7 @@ from policy.profile.wording import shown
 
 __all__ = ["pages"]
 
-_FILE_NAME = re.compile(r"(?!(config|service)\.yaml$)\S+\.(md|ya?ml|json)")
+_FILE_NAME = re.compile(r"\S+\.(md|ya?ml|json)|(configs|settings|enterprise)/\S+", re.IGNORECASE)
 
 
 @click.command()

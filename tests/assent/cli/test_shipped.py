@@ -35,6 +35,7 @@ def pages(capsys):
         ("what-can-be-lost#a-heading-that-is-gone", "docs", "guides/recover.md"),
         ("inheritance", "docs", "guides/inheritance.md"),
         ("inheritance.yaml", "configs", "inheritance.yaml"),
+        ("./deploy/prometheus/alerts.yml", "deploy", "prometheus/alerts.yml"),
         ("alerts.yml", "deploy", "prometheus/alerts.yml"),
         ("prometheus.yml", "deploy", "prometheus/prometheus.yml"),
         ("assent.json", "deploy", "grafana/assent.json"),
@@ -80,7 +81,7 @@ def test_no_new_page_takes_the_name_of_a_policy():
         ("I forgot my password", "guides/recover"),
         ("How do I cancel a payment?", "guides/pay"),
         ("policy-hours", "reference/policy"),
-        ("config.yaml", "reference/config"),
+        ("--search config.yaml", "reference/config"),
         ("--search phone", "guides/on-a-phone"),
     ],
 )
@@ -109,9 +110,10 @@ def test_no_match_and_a_mistyped_file_are_errors(query, capsys, last_error):
     assert not out and err.rstrip("\n").isprintable()
 
 
-def test_a_file_that_the_manual_only_mentions_is_not_searched_for(pages, last_error):
-    assert pages("--search", "roster.json")["matches"]
-    assert (run(["pages", "roster.json"]), last_error()) == (2, "unknown-page")
+@pytest.mark.parametrize("name", ["roster.json", "config.yaml", "home.YAML", "configs/enterprise"])
+def test_a_file_that_the_manual_only_mentions_is_not_searched_for(name, pages, last_error):
+    assert pages("--search", name)["matches"]
+    assert (run(["pages", name]), last_error()) == (2, "unknown-page")
 
 
 def test_a_long_search_is_refused(last_error):
