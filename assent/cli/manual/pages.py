@@ -59,7 +59,9 @@ def _print(output: Output, name: str, candidates: list[str], files: dict[str, Pa
     whole, anchor = files[candidates[0]].read_text(encoding="utf-8"), name.partition("#")[2]
     part = under_heading(whole, anchor) if anchor else None
     output.give({"page": name, "text": part or whole}, part or whole)
-    if anchor and part is None:
+    if part is not None:
+        output.talk(f"this is a part of `assent pages {candidates[0]}`")
+    elif anchor:
         output.talk(f"this is the whole page, which has no heading {shown(anchor, 80)}")
     for other in candidates[1:]:
         output.talk(

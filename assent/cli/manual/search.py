@@ -40,8 +40,10 @@ _SYNONYMS = (
     ("seed phrase", "mnemonic"),
     ("backup", "back up"),
     ("set up", "setup"),
-    ("air gapped", "airgapped", "airgap"),
+    ("air gapped", "airgapped", "airgap", "offline"),
     ("upgrade", "update"),
+    ("allowlist", "whitelist"),
+    ("denylist", "blacklist", "blocklist"),
 )
 """Words that the stemmer does not connect."""
 
@@ -77,9 +79,11 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
             page, anchor, title, heading, excerpt = index.execute(
                 _SHOWN, (" OR ".join(terms), row)
             ).fetchone()
-            if per_page[page] < _MAX_PER_PAGE and all(match.page != page + anchor for match in matches):
+            # A guide is offered whole, because one of its steps would lack the warnings of the others.
+            name = page if page.startswith(("start/", "guides/")) else page + anchor
+            if per_page[page] < _MAX_PER_PAGE and all(match.page != name for match in matches):
                 per_page[page] += 1
-                matches.append(Match(page + anchor, f"{title} > {heading}" if anchor else title, excerpt))
+                matches.append(Match(name, f"{title} > {heading}" if anchor else title, excerpt))
             if len(matches) == _MAX_MATCHES:
                 break
     return matches

@@ -90,7 +90,13 @@ def test_a_search_leads_to_the_page_and_each_match_opens(query, page, pages):
     assert page in [match["page"].partition("#")[0] for match in matches[:3]]
     for match in matches:
         heading = pages(match["page"])["text"].splitlines()[0]
-        assert match["title"].endswith(heading.lstrip("# ").replace("`", ""))
+        assert heading.lstrip("# ").replace("`", "") in match["title"].split(" > ")
+
+
+def test_a_guide_is_offered_whole_and_a_reference_by_its_part():
+    text = "# Title\n\nA warning.\n\n## Step\n\nSuspend it.\n"
+    matches = search("suspend", {"reference/b": text, "guides/a": text})
+    assert [match.page for match in matches] == ["guides/a", "reference/b#step"]
 
 
 @pytest.mark.parametrize(
