@@ -46,6 +46,7 @@ nav:
           - guides/dashboard.md
           - guides/keep-the-books.md
       - Policies:
+          - guides/write-a-policy.md
           - guides/allow-a-payee.md
           - guides/raise-a-limit.md
           - guides/try-a-policy.md

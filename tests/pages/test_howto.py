@@ -52,7 +52,8 @@ def mentioned(page: str) -> list[str]:
     return re.findall(r"`assent ([a-z-]+(?: [^`]*)?)`", PAGES[page])
 
 
-PROFILES = [(page, text) for page in PAGES for text in blocks(page, "yaml")]
+# test_policy_recipes.py puts the recipes into a ready policy, and runs them.
+PROFILES = [(page, text) for page in PAGES if page != "write-a-policy.md" for text in blocks(page, "yaml")]
 
 
 def test_the_reference_names_every_profile() -> None:

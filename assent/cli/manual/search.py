@@ -37,15 +37,30 @@ _SYNONYMS = (
     ("freeze", "frozen"),
     ("thaw", "unfreeze"),
     ("passphrase", "password"),
-    ("seed phrase", "mnemonic"),
+    ("seed phrase", "recovery phrase", "seed words", "mnemonic"),
     ("backup", "back up"),
     ("set up", "setup"),
     ("air gapped", "airgapped", "airgap", "offline"),
     ("upgrade", "update"),
     ("allowlist", "whitelist"),
     ("denylist", "blacklist", "blocklist"),
+    ("office hours", "business hours", "working hours"),
+    ("dual control", "four eyes", "maker checker"),
+    ("audit trail", "audit log"),
+    ("token", "api key"),
+    ("hostile", "malicious", "compromised", "hacked"),
+    ("vacation", "holiday"),
+    ("reconcile", "reconciliation"),
+    ("failover", "fail over"),
+    ("kubernetes", "k8s", "helm"),
+    ("2fa", "mfa", "totp"),
+    ("openapi", "swagger"),
+    ("javascript", "typescript", "nodejs"),
 )
 """Words that the stemmer does not connect."""
+
+_WORD = re.compile("".join(rf"{word}\b|" for group in _SYNONYMS for word in group if " " in word) + r"\S+")
+"""A word of a query, or a synonym that has several words."""
 
 _INDEX = """CREATE VIRTUAL TABLE manual USING fts5(
     title, heading, body, page UNINDEXED, anchor UNINDEXED, weight UNINDEXED, tokenize = porter)"""
@@ -91,7 +106,8 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
 
 def _terms(query: str) -> list[str]:
     """Return an FTS5 expression for each word. Punctuation only joins a phrase, as in `policy-hours`."""
-    phrases = (" ".join(re.findall(r"[^\W_]+", word.removesuffix("'s"))) for word in query.lower().split())
+    typed = _WORD.findall(query.lower())
+    phrases = (" ".join(re.findall(r"[^\W_]+", word.removesuffix("'s"))) for word in typed)
     words = [phrase for phrase in dict.fromkeys(phrases) if phrase]
     words = [word for word in words if not _FILLER.fullmatch(word)] or words
     groups = (next((group for group in _SYNONYMS if word in group), (word,)) for word in words)
