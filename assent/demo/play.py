@@ -10,7 +10,7 @@ from pathlib import Path
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
-from cluster.errors import ChainError
+from cluster.errors import ChainError, StateError
 from cluster.io.storage.files import read_file, write_public
 from taproot import Network, address_to_script
 
@@ -29,11 +29,17 @@ def play(
 
     Each run funds `address`, unless it is empty, with one coin that is spendable at once. `report` receives a
     line for each funding and block, and `ready` receives the server's URL.
+
+    Raises:
+        StateError: `folder` was moved or deleted while the chain was running.
     """
+    start_file = folder / "begun"
+    if not start_file.exists():
+        report(f"starting a new test chain in {folder}")
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (
         _deferred_interrupt() as is_interrupted,
-        RegtestChain(folder / "chain", _start_time(folder / "begun")) as chain,
+        RegtestChain(folder / "chain", _start_time(start_file)) as chain,
         ChainServer(chain, port) as server,
     ):
         if address:
@@ -44,6 +50,12 @@ def play(
             ready(server.url)
         mined: set[str] = set()
         while not is_interrupted():
+            if not start_file.exists():
+                raise StateError(
+                    f"{folder} was moved or deleted; to keep the test chain, put it back before you run "
+                    "`assent regtest` again",
+                    code="folder-missing",
+                )
             for txid in [txid for txid in list(server.sent) if txid not in mined]:
                 mined.add(txid)
                 with server.turn:

@@ -42,7 +42,7 @@ class RegtestChain:
 
     def __init__(self, datadir: Path, begun_s: int = _GENESIS_TIME) -> None:
         """Open or create the chain. Block timestamps start at `begun_s` (Unix time) and are ten minutes apart."""
-        self._kernel, self._begun_s = _load_kernel(), begun_s
+        self._kernel, self._begun_s, self._datadir = _load_kernel(), begun_s, datadir
         self._verdicts: list[str] = []
         datadir.mkdir(parents=True, exist_ok=True)
         try:
@@ -127,14 +127,11 @@ class RegtestChain:
 
     def transactions(self, height: int) -> tuple[bytes, ...]:
         """Return the raw transactions of the block at `height`."""
-        entry = self._manager.get_active_chain().block_tree_entries[height]
-        block = self._manager.blocks[entry]
-        return tuple(bytes(transaction) for transaction in block.transactions)
+        return tuple(bytes(transaction) for transaction in self._block(height).transactions)
 
     def header(self, height: int) -> bytes:
         """Return the 80-byte header of the block at `height`."""
-        entry = self._manager.get_active_chain().block_tree_entries[height]
-        return bytes(self._manager.blocks[entry])[:80]
+        return bytes(self._block(height))[:80]
 
     def close(self) -> None:
         """Release the directory. Calling this twice is safe."""
@@ -147,6 +144,15 @@ class RegtestChain:
         self, kind: type[BaseException] | None, fault: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+
+    def _block(self, height: int) -> Any:
+        if not self._datadir.exists():  # the kernel would create it again, empty
+            raise ChainError("the test chain's directory was moved or deleted")
+        entry = self._manager.get_active_chain().block_tree_entries[height]
+        try:
+            return self._manager.blocks[entry]
+        except RuntimeError as fault:
+            raise ChainError(f"cannot read block {height} of the test chain from disk") from fault
 
     def _tip_entry(self) -> Any:
         return self._manager.get_active_chain().block_tree_entries[self.height]

@@ -1,4 +1,4 @@
-"""Ctrl-C ends `assent regtest` with one line, whatever it is doing."""
+"""Ctrl-C, or the loss of its directory, ends `assent regtest` with one line, whatever it is doing."""
 
 from __future__ import annotations
 
@@ -82,3 +82,30 @@ def test_while_it_mines(start):
     for line in process.stderr:
         assert not line.startswith(("Exception ignored", "Traceback"))
     assert process.wait() == 130
+
+
+@pytest.mark.parametrize("is_read", [False, True])
+def test_when_its_directory_is_moved(start, tmp_path, is_read):
+    port = free_port()
+    process = start(port, "import assent.demo.play; assent.demo.play.POLL_S = 2")
+    assert any("In another terminal" in line for line in process.stderr)
+    with socket.create_connection(("127.0.0.1", port)) as line, line.makefile("rb") as answers:
+        line.sendall(QUESTION)
+        assert b'"result"' in answers.readline()
+        (tmp_path / "client").rename(tmp_path / "old")
+        if is_read:
+            line.sendall(QUESTION)
+        assert process.wait(20) == 3
+    [error] = process.stderr.read().splitlines()
+    assert "chain-for-trying was moved or deleted" in error
+    assert not (tmp_path / "client").exists()
+
+    (tmp_path / "old").rename(tmp_path / "client")
+    assert start(port).stderr.readline().startswith("paid ")
+
+
+def test_a_new_chain_is_announced(start):
+    assert any(
+        "starting a new test chain in " in line
+        for line in start(free_port(), CTRL_C_IN_THE_KERNELS_CALLBACK).stderr
+    )

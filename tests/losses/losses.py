@@ -34,7 +34,7 @@ def disk(desk: Operator, name: str) -> None:
     desk.follow(BACK_UP, "Check what a theft", desk.client, phone=name)
     desk.follow(DISK, "1. Get a copy", other)
     desk.follow(DISK, "2. Restore the node", name, phone=name)
-    desk.follow(DISK, "3. Set its policy", "", "", "", name, name, "", phone=name)
+    desk.follow(DISK, "3. Start it", "", "", "", "", name, name, "", phone=name)
     desk.settles()
     [drill] = steps(DISK, "4. Check that it signs", 1)
     desk.types(drill, desk.client, CANNOT_BE_DRILLED if desk.kind.cosigned else 0)
@@ -168,7 +168,7 @@ def every_disk_but_no_words(desk: Operator, printed: str) -> None:
     recover, _ = steps(BURNED, "1. Restore a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-        *_, start, give, insist = steps(DISK, "3. Set its policy", 6)
+        *_, start, give, insist = steps(DISK, "3. Start it", 7)
         desk.types(start, name)
         desk.types(give, name, phone=name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -231,7 +231,7 @@ def _pays_rebuilt(desk: Operator, name: str) -> None:
     desk.loses(name)
     desk.cluster.start(COORDINATOR, *(one for one in NODES if one != name))
     desk.follow(DISK, "2. Restore the node", name, phone=name)
-    desk.follow(DISK, "3. Set its policy", "", "", "", name, name, "", phone=name)
+    desk.follow(DISK, "3. Start it", "", "", "", "", name, name, "", phone=name)
     desk.starts()
     others = [one for one in desk.kind.members if one != name]
     for spare in others[desk.kind.needed - 1 :]:

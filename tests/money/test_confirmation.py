@@ -61,6 +61,13 @@ def test_without_the_passphrase_nothing_is_stored(pocket):
     assert (pocket("payments")["payments"], pocket.asked) == ([], 0)
 
 
+def test_a_repeat_says_before_the_passphrase_that_it_does_not_pay_again(pocket):
+    pocket(*PAY)
+    exit_code, [screen] = typing(pocket, PAY, "correct horse")
+    assert "so going ahead does not pay it again" in screen
+    assert (exit_code, len(pocket.node.pool), len(pocket("payments")["payments"])) == (0, 1, 1)
+
+
 def test_a_cancellation_names_its_payment_before_the_passphrase(pocket):
     payment = pocket(*PAY)["payment"]
     _, [screen] = typing(pocket, ("cancel",), interrupt)

@@ -21,7 +21,7 @@ class PaymentResumed(Event, frozen=True):
         if not self.txid:
             return f"resuming the same payment, {self.payment}"
         second = "" if self.has_key else "; `assent pay --again` pays a second time"
-        return f"this payment was already sent as {self.txid}{second}"
+        return f"this payment was already sent as {self.txid}, so going ahead does not pay it again{second}"
 
 
 class TermsIgnored(Event, frozen=True):
