@@ -58,13 +58,14 @@ _SYNONYMS = (
     ("javascript", "typescript", "nodejs"),
 )
 """Words that the stemmer does not connect."""
+_SYNONYM_WEIGHT = 0.6
 
 _WORD = re.compile("".join(rf"{word}\b|" for group in _SYNONYMS for word in group if " " in word) + r"\S+")
 """A word of a query, or a synonym that has several words."""
 
 _INDEX = """CREATE VIRTUAL TABLE manual USING fts5(
     title, heading, body, page UNINDEXED, anchor UNINDEXED, weight UNINDEXED, tokenize = porter)"""
-_RANKED = """SELECT rowid, -weight * bm25(manual, 4, 6, 1) FROM manual WHERE manual MATCH ?"""
+_RANKED = """SELECT rowid, -weight * bm25(manual, 3, 1, 1) FROM manual WHERE manual MATCH ?"""
 _SHOWN = """SELECT page, anchor, title, heading, snippet(manual, 2, '', '', '...', 26)
     FROM manual WHERE manual MATCH ? AND rowid = ?"""
 
@@ -82,6 +83,7 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
     if len(query) > MAX_QUERY_LENGTH:
         raise UsageError(f"the search has more than {MAX_QUERY_LENGTH:,} characters; use a few words")
     terms, matches, per_page = _terms(query), list[Match](), Counter[str]()
+    any_word = " OR ".join(word for term in terms for word in term)
     with closing(sqlite3.connect(":memory:")) as index:
         try:
             index.execute(_INDEX)
@@ -91,9 +93,7 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
             ) from None
         index.executemany("INSERT INTO manual VALUES (?, ?, ?, ?, ?, ?)", _rows(pages))
         for row in _best_first(index, terms):
-            page, anchor, title, heading, excerpt = index.execute(
-                _SHOWN, (" OR ".join(terms), row)
-            ).fetchone()
+            page, anchor, title, heading, excerpt = index.execute(_SHOWN, (any_word, row)).fetchone()
             # A guide is offered whole, because one of its steps would lack the warnings of the others.
             name = page if page.startswith(("start/", "guides/")) else page + anchor
             if per_page[page] < _MAX_PER_PAGE and all(match.page != name for match in matches):
@@ -104,14 +104,14 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
     return matches
 
 
-def _terms(query: str) -> list[str]:
-    """Return an FTS5 expression for each word. Punctuation only joins a phrase, as in `policy-hours`."""
+def _terms(query: str) -> list[list[str]]:
+    """Return each word followed by its synonyms, quoted for FTS5. Punctuation only joins a phrase, as in `policy-hours`."""
     typed = _WORD.findall(query.lower())
     phrases = (" ".join(re.findall(r"[^\W_]+", word.removesuffix("'s"))) for word in typed)
     words = [phrase for phrase in dict.fromkeys(phrases) if phrase]
     words = [word for word in words if not _FILLER.fullmatch(word)] or words
-    groups = (next((group for group in _SYNONYMS if word in group), (word,)) for word in words)
-    return [" OR ".join(f'"{word}"' for word in group) for group in groups]
+    groups = (next(((word, *group) for group in _SYNONYMS if word in group), (word,)) for word in words)
+    return [[f'"{word}"' for word in dict.fromkeys(group)] for group in groups]
 
 
 def _rows(pages: Mapping[str, str]) -> Iterator[tuple[str, str, str, str, str, float]]:
@@ -130,10 +130,15 @@ def _plain(markdown: str) -> str:
     return " ".join(re.sub(r"```\w*|`|\*\*|(\|-+)+\|", "", without_links).split())
 
 
-def _best_first(index: sqlite3.Connection, terms: list[str]) -> list[int]:
+def _best_first(index: sqlite3.Connection, terms: list[list[str]]) -> list[int]:
     """Rank the rows by BM25 times the number of terms that they have, so that one rare word does not decide."""
     scores: dict[int, list[float]] = {}
     for term in terms:
-        for row, score in index.execute(_RANKED, (term,)):
+        best: dict[int, float] = {}
+        for word in term:
+            # A word in the heading is counted apart, since BM25 gives little for each further occurrence.
+            for row, score in index.execute(_RANKED, (f"{word} OR heading: {word}",)):
+                best[row] = max(score if word == term[0] else score * _SYNONYM_WEIGHT, best.get(row, 0))
+        for row, score in best.items():
             scores.setdefault(row, []).append(score)
     return sorted(scores, key=lambda row: -sum(scores[row]) * len(scores[row]))

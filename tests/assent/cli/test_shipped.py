@@ -78,6 +78,7 @@ def test_no_new_page_takes_the_name_of_a_policy():
     ("query", "page"),
     [
         ("lost", "guides/recover"),
+        ("lost seed phrase", "guides/recover"),
         ("I forgot my password", "guides/recover"),
         ("How do I cancel a payment?", "guides/pay"),
         ("daily limit", "guides/write-a-policy"),
