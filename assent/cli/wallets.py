@@ -29,7 +29,9 @@ _FORMATS = ("words", "core", "descriptor", "bip388")
 def descriptor(call: Call, *, wallet: str) -> None:
     """Print the wallet's output descriptor, with key origin and checksum.
 
-    Import it into Bitcoin Core or Sparrow to create a watch-only wallet.
+    Import it into Bitcoin Core or Sparrow to create a watch-only wallet. Set the gap limit there (Core's `range`) to
+    at least 1,000, or it can miss coins, since Assent's devices skip addresses. Sparrow cannot watch a MuSig2 wallet.
+    `assent pages your-own-node` has the steps for Sparrow.
     """
     public = shown_wallet(call.locate(), wallet)[0].public
     text = public.descriptor()
