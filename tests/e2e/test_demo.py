@@ -223,6 +223,10 @@ def test_the_api_page_leads_from_it_to_a_mined_payment(ran: Ran, binaries: Path,
     first, rest = "".join(block.text for block in blocks(REPOSITORY / "docs/reference/api.md")).split("\n", 1)
     assert first == "assent demo --dir demo"
     shutil.copytree(ran.root, tmp_path / "demo")
+    recipe = (REPOSITORY / "docs/reference/python.md").read_text().partition("## Test with fake coins")[2]
+    (tmp_path / "recipe.py").write_text(recipe.split("```")[1].removeprefix("python") + "test_pay()\n")
+    running, stopping = rest.split("assent stop")
+    rest = f"{running}python recipe.py\nassent stop{stopping}"
     printed = run_in_one_shell(
         tour, rest.replace("8733", str(tour.port)).replace("regtest --", f"regtest --port {free_port()} --")
     )
