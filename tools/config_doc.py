@@ -225,7 +225,7 @@ SERVICE_SECTIONS = {
     ),
     "webhooks": Section(
         "webhooks",
-        "The endpoints that [receive events](../guides/webhooks.md). `assent service configure --webhook URL` adds one.",
+        "Endpoints that [receive events](../guides/webhooks.md). `assent service configure --webhook URL` adds one.",
         {
             "url": (_REQUIRED, "Where to post. Quote it if it has a `?`."),
             "secret": (_REQUIRED, "`whsec_` and at least 24 random bytes in base64."),
