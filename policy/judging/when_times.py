@@ -103,7 +103,10 @@ def _coins(facts: Facts) -> tuple[ChainFacts, list[CoinFacts]] | str:
     coins = [facts.chain.coins.get(coin.outpoint) for coin in facts.spend.inputs]
     if any(coin is None for coin in coins):
         if facts.chain.is_lower_bound:
-            return "a coin is not proven to be confirmed and unspent; if it is, see docs/guides/troubleshooting.md#oracles"
+            return (
+                "a coin is not proven to be confirmed and unspent; if it is, "
+                "see docs/guides/troubleshooting.md#oracles"
+            )
         if facts.chain.from_oracles:
             return "the oracles do not show every coin as confirmed and unspent"
         return "the chain backend does not know every coin"

@@ -1,4 +1,4 @@
-"""A wallet's events, in its database, from which a reader resumes with a cursor. docs/reference/events.md describes them.
+"""A wallet's events, in its database, from which a reader resumes with a cursor (docs/reference/events.md).
 
 `payment_events` and `deposit_events` decide what is logged.
 """

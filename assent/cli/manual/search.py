@@ -105,7 +105,7 @@ def search(query: str, pages: Mapping[str, str]) -> list[Match]:
 
 
 def _terms(query: str) -> list[list[str]]:
-    """Return each word followed by its synonyms, quoted for FTS5. Punctuation only joins a phrase, as in `policy-hours`."""
+    """Return each word followed by its synonyms, quoted. Punctuation only joins a phrase, as in `policy-hours`."""
     typed = _WORD.findall(query.lower())
     phrases = (" ".join(re.findall(r"[^\W_]+", word.removesuffix("'s"))) for word in typed)
     words = [phrase for phrase in dict.fromkeys(phrases) if phrase]
