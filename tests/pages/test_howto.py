@@ -1,4 +1,4 @@
-"""Every command in docs/howto/ exists with its options, and every profile or excerpt of one loads."""
+"""Every command in docs/guides/ exists with its options, and every profile or excerpt of one loads."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ from policy.trying.golden import run_cases
 from policy.verdict import Outcome
 from taproot import Network
 
-HOWTO = Path(__file__).resolve().parents[2] / "docs" / "howto"
-PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(HOWTO.glob("*.md"))}
+GUIDES = Path(__file__).resolve().parents[2] / "docs" / "guides"
+PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(GUIDES.glob("*.md"))}
 ADDRESS = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 OTHER = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 HEAD = """\
@@ -52,19 +52,12 @@ def mentioned(page: str) -> list[str]:
     return re.findall(r"`assent ([a-z-]+(?: [^`]*)?)`", PAGES[page])
 
 
-PROFILES = [(page, text) for page in PAGES for text in blocks(page, "yaml")]
+# test_policy_recipes.py puts the recipes into a ready policy, and runs them.
+PROFILES = [(page, text) for page in PAGES if page != "write-a-policy.md" for text in blocks(page, "yaml")]
 
 
-def test_the_pages_that_others_link_to_are_there() -> None:
-    assert set(PAGES) >= {
-        "README.md", "allow-a-payee.md", "raise-a-limit.md", "enterprise-3-of-5.md",
-        "take-payments-in-a-shop.md", "subscription-grant.md", "dead-phone.md",
-    }  # fmt: skip
-
-
-def test_the_index_names_every_page_and_every_profile() -> None:
-    index = PAGES["README.md"]
-    assert [page for page in PAGES if page != "README.md" and f"({page})" not in index] == []
+def test_the_reference_names_every_profile() -> None:
+    index = (GUIDES.parent / "reference/ready-policies.md").read_text(encoding="utf-8")
     assert [name for name in NAMES if f"{name.rpartition('/')[2]}.yaml" not in index] == []
 
 

@@ -71,7 +71,7 @@ After=network-online.target time-sync.target"""
 
 _FAMILIES = "RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6"
 _NODE_FAMILIES = f"""\
-# AF_NETLINK is how the kernel reports that this virtual machine was cloned (docs/limits.md).
+# AF_NETLINK is how the kernel reports that this virtual machine was cloned (docs/security/machine-threats.md).
 {_FAMILIES} AF_NETLINK"""
 
 _SANDBOX = """
@@ -98,7 +98,7 @@ RemoveIPC=yes
 """
 
 _HEADING = "Written by `assent service install`. After changing config.yaml or service.yaml, run it again with --force."
-_DOCUMENTATION = "# `assent pages run-a-node` explains the settings."
+_DOCUMENTATION = "# `assent pages run-a-node` is the guide to this service."
 
 
 def unit_text(
