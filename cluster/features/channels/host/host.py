@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.kept import keep_shares
 from cluster.features.channels.protocol.payments import PaymentRequest
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import Request
+from cluster.features.channels.protocol.revisions import encode_for
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
@@ -31,7 +32,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
-from lightning.values import Refusal, decode, encode
+from lightning.values import Refusal, decode
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
 """How often timers are checked. A message is acted on at once, unless its round needs more replies."""
@@ -110,8 +111,9 @@ class Host:
             request = _read(message, Request)
             with self._contained():
                 if (status := wallet.answer(request, message)) is not None:
+                    payload = encode_for(status, self._context.versions.revision(header.sender))
                     with suppress(ValueError):  # too large; the client reports that the host is silent
-                        turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
+                        turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
         elif header.kind is Kind.CHANNEL_PAYMENTS:
             asks = _read(message, PaymentRequest).asks
             with self._contained():

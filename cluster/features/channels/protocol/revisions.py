@@ -1,0 +1,35 @@
+"""Leaves out of a host's answer the fields that an older client would refuse, since `Value` forbids unknown ones."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any, get_type_hints
+
+from msgspec import Meta
+from msgspec.structs import fields, replace
+
+from cluster.protocol.messages.tails import TAIL_REVISION
+from lightning.values import Value, encode
+
+SINCE_14 = Meta(title="since release 14")
+"""Marks such a field, as in `alias: Annotated[U63, SINCE_14] = 0`. It needs a default, and must not be hashed."""
+
+
+def encode_for(value: Value, revision: int) -> bytes:
+    """Encode a value for a reader of this wire revision, which is 0 if unknown."""
+    return encode(value if revision >= TAIL_REVISION else _older(value))
+
+
+def _older(value: Any) -> Any:
+    if isinstance(value, tuple):
+        return tuple(map(_older, value))
+    if not isinstance(value, Value):
+        return value
+    kept = {name: _older(getattr(value, name)) for name in value.__struct_fields__}
+    return replace(value, **(kept | _new_defaults(type(value))))
+
+
+@cache
+def _new_defaults(kind: type[Value]) -> dict[str, object]:
+    hints = get_type_hints(kind, include_extras=True)
+    return {f.name: f.default for f in fields(kind) if SINCE_14 in getattr(hints[f.name], "__metadata__", ())}
