@@ -1,6 +1,6 @@
 """The offered types that describe channels. They need neither `lightning` nor `cluster.features.channels.protocol`.
 
-`ChannelPhase` and `ChannelEnding` therefore repeat the values of the host's `Phase` and `Ending`.
+The enums therefore repeat the values of the host's `Phase`, `Condition` and `Ending`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,15 @@ from msgspec import Struct
 
 from assent._client.channels.warnings import ChannelWarning
 
-__all__ = ["Channel", "ChannelEnding", "ChannelMember", "ChannelPhase", "ChannelWallet", "short_id"]
+__all__ = [
+    "Channel",
+    "ChannelCondition",
+    "ChannelEnding",
+    "ChannelMember",
+    "ChannelPhase",
+    "ChannelWallet",
+    "short_id",
+]
 
 
 class ChannelPhase(StrEnum):
@@ -25,6 +33,19 @@ class ChannelPhase(StrEnum):
     FORCE_CLOSING = "force-closing"
     CLOSED = "closed"
     FAILED = "failed"
+
+
+class ChannelCondition(StrEnum):
+    """Whether a channel carries payments now, which only a `ready` one does, or else the main reason why not."""
+
+    READY = "ready"
+    OPENING = "opening"
+    PEER_AWAY = "peer-away"
+    NOT_RESUMED = "not-resumed"
+    HALTED = "halted"
+    MEMBERS_ASLEEP = "members-asleep"
+    CLOSING = "closing"
+    ENDED = "ended"
 
 
 class ChannelEnding(StrEnum):
@@ -47,7 +68,10 @@ class Channel(Struct, frozen=True, kw_only=True):
         has_exit: the members hold a pre-signed commitment, so that they can close without the peer.
         exit_delay_blocks: how long our coins wait after our forced close.
         waiting_sats: what is ours in a closed channel, and can be swept from block `sweep_height`.
-        trouble: why the channel failed, or why its close does not proceed; or "".
+        trouble: why the channel failed, is stuck, or does not close; or "".
+        sendable_msat, receivable_msat: the largest payment now, which is 0 unless the channel is ready.
+        min_send_msat, min_receive_msat: the smallest payment that both sides' terms allow.
+        warnings: all that hinders the channel, and what helps.
     """
 
     id: str
@@ -73,6 +97,12 @@ class Channel(Struct, frozen=True, kw_only=True):
     returned_sats: int
     trouble: str
     trouble_code: str
+    condition: ChannelCondition = ChannelCondition.READY
+    sendable_msat: int = 0
+    receivable_msat: int = 0
+    min_send_msat: int = 0
+    min_receive_msat: int = 0
+    warnings: tuple[ChannelWarning, ...] = ()
 
 
 class ChannelMember(Struct, frozen=True):

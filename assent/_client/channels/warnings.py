@@ -23,6 +23,13 @@ class ChannelWarningCode(StrEnum):
     MEMBERS_ASLEEP = "members-asleep"
     BOOK_LOW = "book-low"
     THEFT = "theft"
+    NOT_RESUMED = "not-resumed"
+    HALTED = "halted"
+    OPENING = "opening"
+    CLOSING = "closing"
+    REORGANISED = "reorganised"
+    BELOW_MINIMUM = "below-minimum"
+    NO_HINT = "no-hint"
 
 
 class ChannelWarning(Struct, frozen=True):
