@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from lightning.invoices import Hint
@@ -59,13 +61,21 @@ class Hints:
         known = [
             each for each in wallet.records.state.channels if each.id in heard and queries.is_usable(each)
         ]
-        return tuple((heard[channel.id].hint,) for channel in sorted(known, key=rank)[:MAX_HINTS])
+        return tuple(
+            (self._by_alias(channel.id, heard[channel.id].hint),)
+            for channel in sorted(known, key=rank)[:MAX_HINTS]
+        )
 
     def tidy(self) -> None:
         """Store the hints that had to wait, and drop those of channels that have left the log."""
         self._store()
         if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
             self._shelf.drop(*closed)
+
+    def _by_alias(self, channel_id: bytes, hint: Hint) -> Hint:
+        """Name the channel by the peer's alias, if it has one. Eclair forwards by no other id."""
+        note = self._wallet.records.notes.get(channel_id)
+        return replace(hint, scid=int.from_bytes(note.alias)) if note and note.alias else hint
 
     def _store(self) -> None:
         now_ms = self._wallet.context.now_ms

@@ -79,6 +79,8 @@ class Note(Value, frozen=True, tag="note"):
     """Why the channel failed, or why the last request for it was refused."""
     ended: Phase | None = None
     view: ChannelView | None = None
+    alias: bytes = b""
+    """The id by which the peer forwards to us, if its `channel_ready` named one."""
 
 
 class PeerAhead(Value, frozen=True):

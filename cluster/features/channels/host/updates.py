@@ -47,8 +47,10 @@ def take_reestablish(hosted: Hosted, talk: Talk, message: wire.ChannelReestablis
 
 
 def take_ready(hosted: Hosted, talk: Talk, message: wire.ChannelReady) -> None:
-    """Keep the point and the nonce of the peer's commitment 1. A repeat changes nothing."""
+    """Keep the peer's alias, and the point and the nonce of its commitment 1. A repeat changes nothing."""
     channel = hosted.channel
+    if message.alias and not hosted.note.alias:
+        hosted.amend(alias=message.alias.to_bytes(8))
     if channel.theirs[-1].number > 0:
         return
     if message.nonce is None:

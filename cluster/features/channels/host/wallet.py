@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.features.channels.host import requests
 from cluster.features.channels.host.accepting import accept_channel
 from cluster.features.channels.host.addresses import AddressRelay
+from cluster.features.channels.host.aliases import AliasKeeper
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.handover import HandoverLeader
@@ -88,6 +89,7 @@ class HostedWallet:
         self.money = Money(self.parts, self.payer)
         self.succession = Succession(self.parts)
         self._notes = Notekeeper(self.parts, self.succession)
+        self._aliases = AliasKeeper(self.parts)
         self._recovery = Recovery(self.parts, self.succession, self._notes)
         self.handover = HandoverLeader(self.parts, successor)
 
@@ -209,7 +211,7 @@ class HostedWallet:
         yield from (self.succession.reader, self.succession.taker, self._notes.worker)
         for workers in self._channels.values():
             yield from workers.all
-        yield self.handover.worker
+        yield from (self.handover.worker, self._aliases.worker)
         yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
         yield self.parts.log.worker
         yield self._relay.worker

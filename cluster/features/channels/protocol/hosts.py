@@ -24,6 +24,11 @@ REQUEST_LIFE_MS = 24 * 3_600_000
 """How long owners have to approve a new host."""
 
 Notes = Annotated[tuple[ChannelNote, ...], Meta(max_length=MAX_NOTES)]
+AliasPairs = Annotated[
+    tuple[tuple[Bytes32, Annotated[bytes, Meta(min_length=8, max_length=8)]], ...],
+    Meta(max_length=MAX_CHANNELS),
+]
+"""Channel ids, each with the alias by which its peer forwards to us."""
 
 _DOMAIN = b"assent/channel/host\x00"
 
@@ -77,6 +82,18 @@ class KeepNotes(Value, frozen=True, tag="keep-notes"):
 
     identity: LockBytes
     addresses: Annotated[tuple[tuple[Bytes32, Address], ...], Meta(max_length=MAX_NOTES)] = ()
+
+
+class KeepAliases(Value, frozen=True, tag="keep-aliases"):
+    """The aliases that the host knows. Answered by `Aliases`."""
+
+    aliases: AliasPairs = ()
+
+
+class Aliases(Value, frozen=True, tag="aliases"):
+    """The aliases that a member keeps. No backup has them, since a channel that only a backup knows must close."""
+
+    aliases: AliasPairs = ()
 
 
 class AskIdentity(Value, frozen=True, tag="ask-identity"):

@@ -11,7 +11,14 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.handover import HandoverOrder, PastPage, Retirements
-from cluster.features.channels.protocol.hosts import AskIdentity, Hosting, KeepNotes, ShowHost
+from cluster.features.channels.protocol.hosts import (
+    Aliases,
+    AskIdentity,
+    Hosting,
+    KeepAliases,
+    KeepNotes,
+    ShowHost,
+)
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import OurCommitment, Proposal, State
 from lightning.log.steps import (
@@ -270,6 +277,7 @@ Order = (
     | ShowRevocation
     | ShowHost
     | KeepNotes
+    | KeepAliases
     | AskIdentity
     | HandoverOrder
 )
@@ -370,6 +378,7 @@ Reply = (
     | Opening
     | ExitOpening
     | Hosting
+    | Aliases
     | Retirements
     | PastPage
 )

@@ -98,7 +98,7 @@ def _channel_of(order: Order) -> bytes:
             return b""
         case handover.AskHandover() | handover.AskRetirements() | handover.ShowPastHtlcs():
             return b""
-        case hosts.ShowHost() | hosts.KeepNotes() | hosts.AskIdentity():
+        case hosts.ShowHost() | hosts.KeepNotes() | hosts.KeepAliases() | hosts.AskIdentity():
             return b""
         case orders.AskVerdict():
             return order.proposal.channel

@@ -16,7 +16,7 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
-from cluster.features.channels.protocol.orders import NOT_READY, Opening
+from cluster.features.channels.protocol.orders import NOT_READY, Opening, Reply
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
@@ -49,6 +49,7 @@ class Kept(Value, frozen=True):
 
     notes: HostNotes = HostNotes()
     approved: HostChange | None = None
+    aliases: hosts.AliasPairs = ()
 
 
 class Hosts:
@@ -60,6 +61,7 @@ class Hosts:
         self._membership, self._secrets, self._judge, self._judging = membership, secrets, judge, judging
         self.kept = HostNotes()
         self.approved: HostChange | None = None
+        self._aliases: hosts.AliasPairs = ()
         self._asked: dict[bytes, HostChange] = {}
         self._record: Body | None = None
         self._noted: State | None = None
@@ -118,6 +120,20 @@ class Hosts:
             self._take_request(order.request, coordinator, turn)
         return self.account()[0]
 
+    def obey(self, order: KeepNotes | hosts.KeepAliases | hosts.AskIdentity, turn: Turn) -> Reply:
+        """Carry out an order that only the host may give."""
+        if isinstance(order, hosts.KeepAliases):
+            return self._keep_aliases(order, turn)
+        return self.keep(order, turn) if isinstance(order, KeepNotes) else self.open()
+
+    def _keep_aliases(self, order: hosts.KeepAliases, turn: Turn) -> hosts.Aliases:
+        """Store the first alias of each channel in the log. That bounds the records, and an alias stays valid."""
+        aliases = dict(order.aliases) | dict(self._aliases)
+        new = tuple(pair for pair in aliases.items() if self._membership.state.channel(pair[0]))
+        if set(new) - set(self._aliases):
+            self._write(Kept(self.kept, self.approved, new), turn)
+        return hosts.Aliases(self._aliases)
+
     def keep(self, order: KeepNotes, turn: Turn) -> Hosting:
         """Store the host's addresses, and its lock unless there is one."""
         check_identity_lock(self._membership.group.key, order.identity)
@@ -160,6 +176,7 @@ class Hosts:
         if isinstance(entry, ChannelNotesRecord):
             kept = decode(entry.payload, Kept)
             self.kept, self.approved, self._record, self._account = kept.notes, kept.approved, entry, None
+            self._aliases = kept.aliases
             self._membership.take_notes(self.kept.notes)
             self._membership.named_host = self.kept.appointment.change.host if self.kept.appointment else b""
 
@@ -174,8 +191,10 @@ class Hosts:
             )
             command = f"assent backup show --wallet {self._membership.wallet.charter.name} --out FILE"
             self._tell(f"{text}; make a new one here with `{command}`", BACKUP_OUTDATED, turn)
-        record = ChannelNotesRecord(turn.now.wall_ms, encode(Kept(new, approved or self.approved)))
-        turn.store(record, self._membership.wallet_id)
+        self._write(Kept(new, approved or self.approved, self._aliases), turn)
+
+    def _write(self, kept: Kept, turn: Turn) -> None:
+        turn.store(ChannelNotesRecord(turn.now.wall_ms, encode(kept)), self._membership.wallet_id)
 
     # Internals.
 

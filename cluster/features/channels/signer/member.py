@@ -203,8 +203,8 @@ class Member:
         if isinstance(order, hosts.ShowHost):
             return self.hosts.show(order, coordinator, turn)
         self._check_host(coordinator)
-        if isinstance(order, hosts.KeepNotes | hosts.AskIdentity):
-            return self.hosts.keep(order, turn) if isinstance(order, hosts.KeepNotes) else self.hosts.open()
+        if isinstance(order, hosts.KeepNotes | hosts.KeepAliases | hosts.AskIdentity):
+            return self.hosts.obey(order, turn)
         if isinstance(order, orders.Certified):
             return self.follower.certified(order, turn)
         if isinstance(order, orders.Propose):

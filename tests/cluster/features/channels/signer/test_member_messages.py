@@ -57,6 +57,7 @@ def every_order(world):
         orders.AskLapsed(world.close_request(force=False)),
         orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
         hosts.KeepNotes(bytes(129)),
+        hosts.KeepAliases(),
         hosts.AskIdentity(),
         handover.AskHandover(bytes(32)),
         handover.AskRetirements(),
@@ -70,7 +71,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 20
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 21
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
@@ -103,7 +104,7 @@ def test_orders_about_an_unknown_channel_or_wallet_are_refused():
     member, payload = world.members[0], encode(Orders(every_order(world)[3:]))
     records = len(member.seat.disk)
     replies = member.send(payload.replace(world.channel.id, b"x" * 32))
-    assert tags(replies).count(None) == 2  # `Certified` and `ShowPreimage` name no channel
+    assert tags(replies).count(None) == 3  # `Certified`, `ShowPreimage` and `KeepAliases` name no channel
     assert set(tags(member.send(payload, wallet_id=b"w" * 32))) == {batches.NOT_A_MEMBER}
     assert len(member.seat.disk) == records
 
