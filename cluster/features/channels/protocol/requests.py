@@ -8,8 +8,10 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.addresses import SignedAddresses
+from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.book import BookHeader
 from lightning.log.state import State
 from lightning.log.steps import Certificate
@@ -127,6 +129,7 @@ class HostedChannel(Value, frozen=True):
     funding: tuple[Bytes32, U32] | None = None
     view: ChannelView | None = None
     trouble: Refused | None = None
+    facts: Annotated[ChannelFacts | None, SINCE_14] = None
 
 
 class Status(Value, frozen=True):

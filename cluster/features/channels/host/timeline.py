@@ -1,0 +1,82 @@
+"""Remembers across restarts since when a channel has not been ready, and where its peer saw the funding confirm."""
+
+from __future__ import annotations
+
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.protocol.ability import BRIEF_S, Condition
+from lightning.values import Value
+
+STEADY_MS = 120_000
+"""How long a stuck channel must be ready to count as mended. Many are ready briefly after each reconnection."""
+
+_OWN_CLOCK = (Condition.OPENING, Condition.CLOSING, Condition.ENDED)
+_MAX_U32 = 2**32 - 1
+
+
+class _Since(Value, frozen=True):
+    """The start of a wait, on the wall clock. All conditions of an open channel share the `kind` ""."""
+
+    kind: str
+    at_ms: int
+    height: int
+
+
+class Timeline:
+    """The past of one wallet's channels. A brief wait is not stored, so a peer cannot fill the disk by reconnecting."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet = wallet
+        self._stored, self._taken = wallet.shelves.add("waits", _Since), wallet.shelves.add("fundings", int)
+        self._brief: dict[bytes, _Since] = {}
+        self._ready_at_ms: dict[bytes, int] = {}
+
+    def follow(self, hosted: Hosted, condition: Condition) -> None:
+        """Take note of a channel's condition now."""
+        key, note = hosted.id, hosted.note
+        if key not in self._taken.open and note.second_point and note.view and note.view.funding_height:
+            self._taken.put(note.view.funding_height, key, is_open=True)
+        if condition is Condition.READY:
+            self._end_wait(key)
+        else:
+            self._wait(key, condition.value if condition in _OWN_CLOCK else "")
+
+    def tidy(self) -> None:
+        """Forget the channels that have left the log."""
+        state = self._wallet.records.state
+        for shelf in (self._stored, self._taken):
+            if gone := [key for key in shelf.open if state.channel(key) is None]:
+                shelf.drop(*gone)
+        self._brief = {key: since for key, since in self._brief.items() if state.channel(key)}
+
+    def waited(self, channel_id: bytes) -> tuple[int, int]:
+        """Return for how many seconds and blocks a channel has not been ready."""
+        since = self._brief.get(channel_id) or self._stored.open.get(channel_id)
+        if since is None:
+            return 0, 0
+        seconds = (self._wallet.context.turn.now.wall_ms - since.at_ms) // 1_000
+        blocks = self._wallet.members.tip() - since.height if since.height else 0
+        return min(max(0, seconds), _MAX_U32), max(0, blocks)
+
+    def taken_height(self, channel_id: bytes) -> int:
+        """Return the funding's height when the peer sent `channel_ready`, or 0."""
+        return self._taken.open.get(channel_id, 0)
+
+    def _wait(self, key: bytes, kind: str) -> None:
+        now_ms, tip = self._wallet.context.turn.now.wall_ms, self._wallet.members.tip()
+        self._ready_at_ms.pop(key, None)
+        since = self._brief.get(key) or self._stored.open.get(key)
+        if since is None or since.kind != kind:
+            since = self._brief[key] = _Since(kind, now_ms, tip)
+        elif tip and not since.height:
+            since = self._brief[key] = _Since(kind, since.at_ms, tip)
+        if key in self._brief and (now_ms - since.at_ms >= 1_000 * BRIEF_S or tip > since.height):
+            self._stored.put(self._brief.pop(key), key, is_open=True)
+
+    def _end_wait(self, key: bytes) -> None:
+        self._brief.pop(key, None)
+        if (since := self._stored.open.get(key)) is None:
+            return
+        now_ms = self._wallet.context.now_ms
+        if since.kind or now_ms - self._ready_at_ms.setdefault(key, now_ms) >= STEADY_MS:
+            self._stored.drop(key)
+            self._ready_at_ms.pop(key, None)

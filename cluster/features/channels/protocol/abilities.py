@@ -1,0 +1,95 @@
+"""Applies `ability_of` to all certified channels in a host's status, and chooses those that an invoice names."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from msgspec.structs import replace
+
+from cluster.features.channels.protocol.ability import (
+    BRIEF_S,
+    LONG_S,
+    UNCOVERED_MSAT,
+    Ability,
+    Condition,
+    ability_of,
+)
+from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, HostedChannel, Phase, Status
+
+ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
+
+NO_COINS_TAG = "channel-no-coins"
+
+_HALTING_TAGS = AGAINST_FORCE | {
+    "peer-state",
+    "peer-violation",
+    "peer-error",
+    "member-fault",
+    "channel-no-book",
+}
+_ABSENT = (Condition.PEER_AWAY, Condition.MEMBERS_ASLEEP)
+
+
+def abilities_of(status: Status, must_stay_on: int) -> dict[bytes, Ability]:
+    """Return the ability of each certified channel by its id, also of one that the host leaves out."""
+    hosted = {each.channel: each for each in status.channels}
+    lacks_members = len(set(status.awake)) < must_stay_on or status.state.retiring is not None
+    return {
+        channel.id: ability_of(channel, _facts(hosted.get(channel.id), lacks_members))
+        for channel in status.state.channels
+    }
+
+
+def total_receivable_msat(abilities: Collection[Ability]) -> int:
+    """Return the largest payment that these channels can receive together."""
+    covered_msat = sum(each.inbound_msat for each in abilities if each.receivable_msat == each.inbound_msat)
+    return max(covered_msat, min(sum(each.receivable_msat for each in abilities), UNCOVERED_MSAT))
+
+
+def worth_hinting(abilities: Mapping[bytes, Ability]) -> list[bytes]:
+    """Return the channels that an invoice should name, the best first.
+
+    An invoice without a hint can never be paid, so it waits for an absent peer or member if nothing else can receive.
+    """
+    has_choice = any(each.receivable_msat for each in abilities.values())
+
+    def is_worth(ability: Ability) -> bool:
+        is_brief = ability.stuck_s < BRIEF_S and not ability.is_stuck
+        if ability.condition in _ABSENT:
+            return is_brief or not has_choice
+        return is_brief and ability.condition in (Condition.READY, Condition.NOT_RESUMED)
+
+    def rank(key: bytes) -> tuple[bool, int]:
+        return abilities[key].condition is not Condition.READY, -abilities[key].inbound_msat
+
+    return sorted((key for key, each in abilities.items() if is_worth(each)), key=rank)
+
+
+def _facts(hosted: HostedChannel | None, lacks_members: bool) -> ChannelFacts:
+    if hosted is None:
+        return ChannelFacts(lacks_members=lacks_members, stuck_s=LONG_S)
+    facts = hosted.facts or _inferred(hosted)
+    return replace(
+        facts,
+        is_connected=hosted.is_connected,
+        is_ending=facts.is_ending or hosted.phase in ENDING,
+        lacks_members=facts.lacks_members or lacks_members,
+    )
+
+
+def _inferred(hosted: HostedChannel) -> ChannelFacts:
+    """Read the facts from the trouble, for a host that sends none. It tells no durations, so any trouble is long."""
+    tag = "" if hosted.trouble is None else hosted.trouble.tag
+    cause = None if tag == NO_COINS_TAG else hosted.trouble
+    return ChannelFacts(
+        is_resumed=True,
+        is_halted=tag in _HALTING_TAGS,
+        is_ending=tag == "channel-must-close",
+        is_spent=hosted.view is not None and hosted.view.closing_height > 0,
+        lacks_members=tag == "members-asleep",
+        cause=cause,
+        lacks_coins=tag == NO_COINS_TAG,
+        forwarding=Forwarding(),
+        stuck_s=0 if cause is None else LONG_S,
+    )

@@ -1,0 +1,199 @@
+"""Says what one channel can do now, and if it cannot, why and what helps. The host and its clients both ask here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.errors import one_line
+from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED
+from lightning.log import capacity, queries
+from lightning.log.closing_duty import book_warning
+from lightning.log.sessions import terms_of
+from lightning.log.state import Channel, Stage
+
+UNCOVERED_MSAT = 1_000 * capacity.SMALL_HTLC_SATS - 1
+"""The most that members accept in one payment without coins for a forced close."""
+
+BRIEF_S = 30
+"""A reconnection may take this long."""
+
+LONG_S, LONG_BLOCKS = 600, 12
+"""After either, a channel that is hindered needs its owner."""
+
+SLOW_CLOSE_BLOCKS = 144
+"""The same for a close that nothing is known to hinder."""
+
+
+class Condition(StrEnum):
+    """`READY`, or the main reason why a channel carries no payments now."""
+
+    READY = "ready"
+    OPENING = "opening"
+    PEER_AWAY = "peer-away"
+    NOT_RESUMED = "not-resumed"
+    HALTED = "halted"
+    MEMBERS_ASLEEP = "members-asleep"
+    CLOSING = "closing"
+    ENDED = "ended"
+
+
+class Limit(StrEnum):
+    """What can hinder a channel in any condition."""
+
+    REORGANISED = "reorganised"
+    BOOK_LOW = "book-low"
+    NO_HINT = "no-hint"
+
+
+class Hindrance(Struct, frozen=True):
+    """A reason and what helps, both escaped. `tag` is that of the host's trouble, if the words are the host's."""
+
+    code: Condition | Limit
+    why: str
+    do: str
+    tag: str = ""
+
+    @property
+    def line(self) -> str:
+        """Both in one line."""
+        return f"{self.why}; {self.do}"
+
+
+class Ability(Struct, frozen=True):
+    """What a channel can do now.
+
+    Attributes:
+        hindrances: all of them, with that of the condition first.
+        is_stuck: the first has lasted so long that the owner must know.
+        sendable_msat, receivable_msat: the largest payment.
+        inbound_msat: what it could receive if the wallet had enough coins.
+    """
+
+    condition: Condition
+    hindrances: tuple[Hindrance, ...] = ()
+    is_stuck: bool = False
+    stuck_s: int = 0
+    sendable_msat: int = 0
+    receivable_msat: int = 0
+    inbound_msat: int = 0
+    min_send_msat: int = 0
+    min_receive_msat: int = 0
+
+
+_FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
+_ASK_PEER = f"if that lasts, ask the peer's owner, or {_FORCE}"
+_WORDS = {
+    Condition.OPENING: ("it is not open yet", "wait until its funding has 6 confirmations"),
+    Condition.PEER_AWAY: (
+        "the peer is away, and until it is back the channel can neither send nor receive",
+        f"if it has moved, run `assent channel address`, and if it is gone, {_FORCE}",
+    ),
+    Condition.NOT_RESUMED: ("the peer is connected, but has not resumed the channel", _ASK_PEER),
+    Condition.HALTED: ("the channel is halted", _ASK_PEER),
+    Condition.MEMBERS_ASLEEP: ("too few members are ready for its updates", "start or unlock the others"),
+    Condition.CLOSING: (
+        "the channel takes no payments, and its close is not confirmed",
+        "wait, or see `assent channel close --help` for a higher fee",
+    ),
+}
+_NO_HINT = Hindrance(
+    Limit.NO_HINT,
+    "the peer has not sent its forwarding terms, so only the peer itself can pay an invoice through this channel",
+    "make the invoice later, or ask the peer's owner to set the channel's fees again",
+)
+
+
+def ability_of(channel: Channel, facts: ChannelFacts) -> Ability:
+    """Return what a certified channel can do now."""
+    condition = condition_of(channel, facts)
+    if condition is Condition.ENDED:
+        return Ability(condition)
+    main = _main_hindrance(condition, facts)
+    hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts))
+    if condition is Condition.READY:
+        return _with_amounts(Ability(condition, hindrances), channel, facts)
+    is_long = facts.stuck_s >= LONG_S or facts.stuck_blocks >= LONG_BLOCKS
+    return Ability(condition, hindrances, main is not None and is_long, facts.stuck_s if main else 0)
+
+
+def condition_of(channel: Channel, facts: ChannelFacts) -> Condition:
+    """Return only the condition of `ability_of`, which is cheap enough for every entry of the log."""
+    reasons = (
+        (facts.is_spent or channel.stage in (Stage.CLOSED, Stage.ABANDONED), Condition.ENDED),
+        (facts.is_ending, Condition.CLOSING),
+        (channel.stage is not Stage.FUNDED, Condition.OPENING),
+        (not queries.is_usable(channel), Condition.CLOSING),
+        (facts.is_halted, Condition.HALTED),
+        (facts.lacks_members, Condition.MEMBERS_ASLEEP),
+        (not facts.is_connected, Condition.PEER_AWAY),
+        (not facts.is_resumed, Condition.NOT_RESUMED),
+    )
+    return next((condition for holds, condition in reasons if holds), Condition.READY)
+
+
+def sending_range_msat(channel: Channel) -> tuple[int, int]:
+    """Return the smallest and the largest HTLC that we can add while the channel is ready."""
+    return max(1, terms_of(channel).theirs.limits.htlc_min_msat), queries.spendable_msat(channel)
+
+
+def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ability:
+    terms, forwarding = terms_of(channel), facts.forwarding or Forwarding()
+    open_msat = sum(htlc.msat for htlc in capacity.their_next_balances(channel).htlcs if not htlc.is_ours)
+    # Eclair binds its own HTLCs by the limit that it has announced for ours.
+    most_msat = min(queries.receivable_msat(channel), terms.theirs.limits.in_flight_msat - open_msat)
+    most_msat = min(most_msat, forwarding.max_msat or most_msat)
+    covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
+    least_msat = max(1, terms.ours.limits.htlc_min_msat, forwarding.min_msat)
+    min_send_msat, sendable_msat = sending_range_msat(channel)
+    lacks_hint = facts.forwarding is None and most_msat >= least_msat
+    return replace(
+        ability,
+        hindrances=(*ability.hindrances, _NO_HINT) if lacks_hint else ability.hindrances,
+        sendable_msat=sendable_msat,
+        receivable_msat=covered_msat if covered_msat >= least_msat else 0,
+        inbound_msat=most_msat if most_msat >= least_msat else 0,
+        min_send_msat=min_send_msat,
+        min_receive_msat=least_msat,
+    )
+
+
+def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | None:
+    """Return None if the channel is ready, or opens or closes as it should."""
+    if condition is Condition.READY:
+        return None
+    usual = Hindrance(condition, *_WORDS[condition])
+    if facts.cause is None:
+        is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
+        return None if is_timely or condition is Condition.OPENING else usual
+    line, tag = one_line(facts.cause.reason), one_line(facts.cause.tag)
+    why, _, do = line.rpartition("; ")
+    # What a peer has written is in quotes, and must never pass for our advice.
+    return Hindrance(condition, why, do, tag) if why and '"' not in do else replace(usual, why=line, tag=tag)
+
+
+def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:
+    if condition is Condition.MEMBERS_ASLEEP and not facts.is_connected:
+        yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
+    if facts.reorganised is not None:
+        yield _reorganised(*facts.reorganised)
+    if not facts.is_ending and (line := book_warning(channel)):
+        why, _, do = line.rpartition("; ")
+        yield Hindrance(Limit.BOOK_LOW, why, do)
+
+
+def _reorganised(taken_height: int, height: int) -> Hindrance:
+    why = (
+        f"the peer took the funding as confirmed in block {taken_height:,}, but after a reorganisation it is"
+    )
+    if not height:
+        return Hindrance(Limit.REORGANISED, f"{why} in no block", "take no payments until it confirms again")
+    return Hindrance(
+        Limit.REORGANISED,
+        f"{why} in block {height:,}, so the peer may no longer route payments through the channel",
+        "if payments fail, close it and open another",
+    )

@@ -1,0 +1,42 @@
+"""What only the host knows about whether a channel carries payments. It can lower a certified figure, but raise none."""
+
+from __future__ import annotations
+
+from cluster.features.channels.protocol.orders import Refused
+from lightning.values import U32, Msat, Value
+
+
+class Forwarding(Value, frozen=True):
+    """The smallest and the largest HTLC that the peer forwards to us. 0 means no limit."""
+
+    min_msat: Msat = 0
+    max_msat: Msat = 0
+
+
+class ChannelFacts(Value, frozen=True):
+    """The input of `ability_of` besides the certified channel.
+
+    Attributes:
+        is_resumed: the peer has reestablished the channel on this connection.
+        is_halted: an error or a loss stops all updates.
+        is_ending: the channel is closing, or must close.
+        is_spent: a block has its close.
+        cause: the host's reason, unlike `HostedChannel.trouble` never the refusal of a request.
+        lacks_coins: the wallet's coins could not claim a payment in it on chain.
+        forwarding: None until the peer has sent its `channel_update`.
+        stuck_s, stuck_blocks: for how long it has been opening, closing, or open and not ready.
+        reorganised: the height at which the peer took the funding as confirmed, and its other height now, or 0.
+    """
+
+    is_connected: bool = False
+    is_resumed: bool = False
+    is_halted: bool = False
+    is_ending: bool = False
+    is_spent: bool = False
+    lacks_members: bool = False
+    cause: Refused | None = None
+    lacks_coins: bool = False
+    forwarding: Forwarding | None = None
+    stuck_s: U32 = 0
+    stuck_blocks: U32 = 0
+    reorganised: tuple[U32, U32] | None = None
