@@ -204,12 +204,29 @@ class Wallet(WalletAccess):
             set_label(datadir, self._wallet, new.address, label)
         return new
 
-    def create_invoice(self, amount_msat: int, *, key: str, note: str = "", life_s: int = 3600) -> OwnInvoice:
+    def create_invoice(
+        self,
+        amount_msat: int,
+        *,
+        key: str,
+        note: str = "",
+        life_s: int = 3600,
+        description_hash: str | None = None,
+    ) -> OwnInvoice:
         """Create a Lightning invoice of this channel wallet, once for this `key`. This needs the passphrase."""
         check_type(int, amount_msat=amount_msat, life_s=life_s)
         check_type(str, key=key, note=note)
+        if description_hash is not None:
+            check_type(str, description_hash=description_hash)
         with self._connected("create invoices") as (client, wallet):
-            return invoices.create_invoice(client, wallet, InvoiceWish(amount_msat, note, life_s, key))[0]
+            wish = InvoiceWish(amount_msat, note, life_s, key, description_hash)
+            return invoices.create_invoice(client, wallet, wish)[0]
+
+    def cancel_invoice(self, invoice: str) -> OwnInvoice:
+        """Cancel the invoice with this key or payment hash. Raise AlreadyPaid, or Waiting if it is being paid."""
+        check_type(str, invoice=invoice)
+        with self._connected("cancel invoices") as (client, wallet):
+            return invoices.cancel_invoice(client, wallet, invoice)
 
     def invoice(self, invoice: str, *, wait_s: float | None = None) -> OwnInvoice:
         """Return the invoice with this key or payment hash as stored, or raise UsageError (`unknown-invoice`).

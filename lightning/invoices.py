@@ -49,6 +49,7 @@ class Payable(Struct, frozen=True):
     hints: Hints = ()
     may_split: bool = False
     metadata: bytes | None = None
+    description_hash: bytes | None = None
 
     @property
     def msat(self) -> int:
@@ -77,6 +78,8 @@ class InvoiceTerms(Struct, frozen=True):
     note: str = ""
     hints: Hints = ()
     final_delta: int = FINAL_DELTA
+    description_hash: bytes | None = None
+    """Written in place of `note`."""
 
 
 def read_payable(text: str, network: str) -> Payable:
@@ -90,7 +93,7 @@ def read_payable(text: str, network: str) -> Payable:
         raise NotProven(
             "invoice-form", f"the invoice requires feature {min(lacking)} of BOLT 9, which Assent lacks"
         )
-    delta, metadata = first_field(fields, "c"), first_field(fields, "m")
+    delta, metadata, hashed = (first_field(fields, letter) for letter in "cmh")
     return Payable(
         invoice,
         bolt11.bytes_of(first_field(fields, "s") or ""),
@@ -98,6 +101,7 @@ def read_payable(text: str, network: str) -> Payable:
         tuple(path for letter, words in fields if letter == "r" and (path := _path(words)))[:MAX_HINTS],
         bool(features >> _PARTS & 3),
         None if metadata is None else bolt11.bytes_of(metadata),
+        None if hashed is None else bolt11.bytes_of(hashed),
     )
 
 
@@ -108,7 +112,10 @@ def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
     fields = [
         ("p", bolt11.bytes_words(terms.payment_hash)),
         ("s", bolt11.bytes_words(terms.secret)),
-        ("d", bolt11.bytes_words(terms.note.encode())),
+        (
+            "h" if terms.description_hash else "d",
+            bolt11.bytes_words(terms.description_hash or terms.note.encode()),
+        ),
         ("x", bolt11.number_words(terms.life_s)),
         ("c", bolt11.number_words(terms.final_delta)),
         ("9", bolt11.number_words(_OUR_FEATURES)),

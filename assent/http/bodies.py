@@ -123,6 +123,7 @@ class InvoiceRequest(_Strict, frozen=True):
     amount_msat: Annotated[int, Meta(ge=1, le=_MAX_MSAT)]
     note: Annotated[str, Meta(max_length=639)] = ""
     life_s: Annotated[int, Meta(ge=1, le=2**31)] = 3600
+    description_hash: Annotated[str, Meta(pattern="^[0-9a-fA-F]{64}$", max_length=64)] | None = None
 
 
 class InvoiceQuery(_Strict, frozen=True):

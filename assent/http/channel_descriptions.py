@@ -87,12 +87,12 @@ CHANNEL_SCHEMAS = {
         "fee_msat": "What routing did cost. Null until the members have certified it, just after the preimage.",
     },
     "EventInvoice": {
-        "": "An invoice of the wallet that was paid.",
+        "": "An invoice of the wallet that was paid or cancelled.",
         "payment_hash": "Its payment hash.",
         "key": "The key with which it was created, if any.",
         "note": "Its description.",
-        "amount_msat": "What it asked for. At least this much has arrived.",
-        "preimage": "The payer's receipt.",
+        "amount_msat": "What it asked for. If it was paid, at least this much has arrived.",
+        "preimage": "The payer's receipt, or empty if it was cancelled.",
     },
     "InvoiceList": {
         "": "A page of invoices.",
@@ -122,6 +122,7 @@ CHANNEL_SCHEMAS = {
         "amount_msat": "The amount, in thousandths of a satoshi.",
         "note": "The description that the payer sees: at most 639 bytes of UTF-8.",
         "life_s": "For how many seconds it can be paid.",
+        "description_hash": "The SHA-256 of a description, in hex. The payer then sees this instead of the note.",
     },
     "InvoiceStatus": {"": "Where an invoice stands."},
     "OwnInvoice": {
@@ -138,6 +139,8 @@ CHANNEL_SCHEMAS = {
         "paid_ms": "When it was paid, if it was.",
         "received_msat": "What has arrived, which may exceed the amount.",
         "preimage": "The payer's receipt, once it is paid.",
+        "description_hash": "The hash that it has in place of the note, if any.",
+        "doubt": "Why a cancelled invoice may have been paid before, for people. Usually empty.",
         "theft": "In the reply to `POST invoices`, as for an address. Otherwise empty.",
     },
 }

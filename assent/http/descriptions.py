@@ -324,6 +324,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "payment": "Set for the types that start with `payment.`.",
         "deposit": "Set for the types that start with `deposit.`.",
         "invoice": "Set for `invoice.paid`.",
+        "cancelled_invoice": "Set for `invoice.cancelled`.",
     },
     **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},

@@ -15,7 +15,7 @@ __all__ = ["Failure", "RequestFailed", "failure_of"]
 _CODES_BY_STATUS = {
     400: ("invalid-body", "invalid-query", "invalid-cursor"),
     401: ("missing-token", "invalid-token", "token-revoked", "token-expired"),
-    403: ("missing-scope", "not-your-payment"),
+    403: ("missing-scope", "not-your-payment", "not-your-invoice"),
     404: ("unknown-route", "unknown-wallet", "unknown-payment", "unknown-channel", "unknown-invoice"),
     405: ("wrong-method",),
     408: ("request-too-slow",),
@@ -24,6 +24,7 @@ _CODES_BY_STATUS = {
         "already-paid",
         "invoice-already-paid",
         "invoice-already-funded",
+        "invoice-being-paid",
         "payment-still-open",
         "payment-queued",
         "no-unconfirmed-payment",

@@ -19,7 +19,7 @@ import msgspec
 from assent._client import holdings
 from assent._client.addresses.addresses import address_for_key
 from assent._client.books.export import csv_lines
-from assent._client.channels.invoices.invoices import InvoiceWish, find_invoice, list_invoices
+from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
 from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
@@ -297,9 +297,21 @@ class Handlers:
 
     async def create_invoice(self, call: Call[bodies.InvoiceRequest]) -> Reply:
         """Return the invoice of a key."""
-        wish = InvoiceWish(call.given.amount_msat, call.given.note, call.given.life_s, call.given.key)
+        given = call.given
+        wish = InvoiceWish(
+            given.amount_msat, given.note, given.life_s, given.key, given.description_hash, call.token.id
+        )
         reply, is_new = await self._invoices.submit(call.wallet, call.token, wish)
         return Reply(reply, 201 if is_new else 200)
+
+    async def cancel_invoice(self, call: Call[bodies.Nothing]) -> Reply:
+        """Cancel an invoice that the caller's token has created."""
+        invoice = await self._host.run(
+            call.wallet,
+            call.token,
+            lambda w: cancel_invoice(self._session(w), w, call.invoice, token=call.token.id),
+        )
+        return Reply(bodies.InvoiceReply(invoice))
 
     async def list_invoices(self, call: Call[bodies.InvoiceQuery]) -> Reply:
         """Return a page of invoices."""

@@ -239,6 +239,18 @@ ROUTES = (
         body=bodies.InvoiceRequest,
     ),
     Route(
+        "cancel_invoice",
+        "POST",
+        _WALLET + "/invoices/{hash}/cancel",
+        Scope.RECEIVE,
+        "Cancel a Lightning invoice",
+        "Has the host fail every payment of an invoice that this token has created. A repeat changes nothing. After "
+        "any error, the invoice may still be paid.",
+        bodies.InvoiceReply,
+        {200: "The invoice is cancelled."},
+        errors=(409, 422),
+    ),
+    Route(
         "list_invoices",
         "GET",
         _WALLET + "/invoices",

@@ -13,7 +13,7 @@ from assent._client.session import ClientSession
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
-from cluster.features.channels.protocol.payments import News, PaymentAsks, PaymentRequest
+from cluster.features.channels.protocol.payments import AskInvoices, News, PaymentAsks, PaymentRequest
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.kinds import NO_ID, Kind
@@ -52,13 +52,29 @@ class NewsLine:
         """The newest message, unless it is too old to tell the log's height."""
         return self.latest if time.monotonic() - self._heard_at < _FRESH_S else None
 
+    @property
+    def has_release_14(self) -> bool:
+        """True if the host has greeted with that release or a later one."""
+        return self.host.identity in self.connection.client.payees.carriers
+
+    def require_release_14(self, action: str) -> None:
+        """Raise PeerError if the host does not answer, or is too old for `action`."""
+        if not self.has_release_14:
+            self.ask(AskInvoices(()))  # it greets before it answers
+        if not self.has_release_14:
+            raise PeerError(
+                f"coordinator {self.host.name}, which hosts the channels, needs Assent 0.14 or later to {action}; "
+                "upgrade it",
+                code="coordinator-too-old",
+            )
+
     def send(self, asks: PaymentAsks) -> HostCall:
         """Send a request, and repeat it until it is answered or the returned call is ended."""
         call = self._call(asks)
         self.connection.send(self.connection.client.call_host(call, now(), os.urandom(32)))
         return call
 
-    def ask(self, asks: PaymentAsks) -> News:
+    def ask(self, asks: PaymentAsks, timeout_s: float = ANSWER_S) -> News:
         """Send a request and return the answer, which `take` returns too.
 
         Raises:
@@ -67,7 +83,7 @@ class NewsLine:
         """
         try:
             while True:
-                run_call(self.connection, call := self._call(asks), ANSWER_S, self._has_moved)
+                run_call(self.connection, call := self._call(asks), min(timeout_s, ANSWER_S), self._has_moved)
                 if not self._has_moved():
                     break
                 self._follow_host()

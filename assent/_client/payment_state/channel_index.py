@@ -15,6 +15,7 @@ from cluster.protocol.records.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,
+    InvoiceCancelledRecord,
     InvoicePaidRecord,
     InvoiceRecord,
 )
@@ -137,6 +138,12 @@ class StoredInvoice(NamedTuple):
     number: int
     record: InvoiceRecord
     paid: InvoicePaidRecord | None
+    cancelled: InvoiceCancelledRecord | None
+
+    @property
+    def has_ended(self) -> bool:
+        """True if it is paid or cancelled. If it is both, it counts as paid."""
+        return self.paid is not None or self.cancelled is not None
 
 
 class InvoiceIndex:
@@ -164,7 +171,7 @@ class InvoiceIndex:
         return self._select("number < ? ORDER BY number DESC LIMIT ?", below, max(0, most))
 
     def unreported(self, most: int) -> list[StoredInvoice]:
-        """Return up to `most` paid invoices that have no event yet."""
+        """Return up to `most` paid or cancelled invoices that have no event yet."""
         return self._select("NOT is_reported ORDER BY number LIMIT ?", most)
 
     def watched(self, after: int, most: int) -> list[tuple[int, bytes]]:
@@ -179,10 +186,16 @@ class InvoiceIndex:
                 db.executemany("UPDATE own_invoice SET is_watched = 0 WHERE hash = ?", zip(hashes))
 
     def _select(self, condition: str, *values: object) -> list[StoredInvoice]:
-        query = f"SELECT number, body, paid FROM own_invoice WHERE {condition}"  # noqa: S608
+        tables = "own_invoice LEFT JOIN cancelled_invoice USING (hash)"
+        query = f"SELECT number, body, paid, cancelled FROM {tables} WHERE {condition}"  # noqa: S608
         return [_invoice(row) for row in self._book.rows(query, *values)]
 
 
 def _invoice(row: Sequence[Any]) -> StoredInvoice:
-    number, body, paid = row
-    return StoredInvoice(number, decode(body, InvoiceRecord), paid and decode(paid, InvoicePaidRecord))
+    number, body, paid, cancelled = row
+    return StoredInvoice(
+        number,
+        decode(body, InvoiceRecord),
+        paid and decode(paid, InvoicePaidRecord),
+        cancelled and decode(cancelled, InvoiceCancelledRecord),
+    )

@@ -14,6 +14,7 @@ from cluster.protocol.records.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,
+    InvoiceCancelledRecord,
     InvoicePaidRecord,
     InvoiceRecord,
     PaymentRecord,
@@ -42,6 +43,7 @@ CREATE TABLE IF NOT EXISTS own_invoice (number INTEGER PRIMARY KEY, hash BLOB UN
 CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
 CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watched;
 CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
+CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
 """
@@ -102,6 +104,12 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
                 "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
                 " WHERE hash = ? AND paid IS NULL",
                 (body, entry.at_ms, is_restored, entry.payment_hash),
+            )
+        case InvoiceCancelledRecord():
+            db.execute("INSERT OR IGNORE INTO cancelled_invoice VALUES (?, ?)", (entry.payment_hash, body))
+            db.execute(
+                "UPDATE own_invoice SET is_reported = ? WHERE hash = ? AND paid IS NULL",
+                (is_restored, entry.payment_hash),
             )
         case _:
             pass

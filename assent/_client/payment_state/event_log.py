@@ -51,6 +51,7 @@ class EventType(StrEnum):
     DEPOSIT_REVERTED = "deposit.reverted"
     DEPOSIT_FINAL = "deposit.final"
     INVOICE_PAID = "invoice.paid"
+    INVOICE_CANCELLED = "invoice.cancelled"
 
 
 class EventApproval(Struct, frozen=True):
@@ -121,7 +122,7 @@ class EventDeposit(Struct, frozen=True):
 
 
 class EventInvoice(Struct, frozen=True):
-    """An invoice of the wallet that was paid with at least `amount_msat`. `key` is the one it was created with."""
+    """An invoice of the wallet that was paid with at least `amount_msat`, or cancelled and so has no `preimage`."""
 
     payment_hash: str
     key: str | None
@@ -140,6 +141,8 @@ class WalletEvent(Struct, frozen=True):
     payment: EventPayment | None = None
     deposit: EventDeposit | None = None
     invoice: EventInvoice | None = None
+    cancelled_invoice: EventInvoice | None = None
+    """Apart from `invoice`, since a program may credit every event that has that field."""
 
 
 class Change(Struct, frozen=True, omit_defaults=True):
@@ -149,6 +152,7 @@ class Change(Struct, frozen=True, omit_defaults=True):
     payment: EventPayment | None = None
     deposit: EventDeposit | None = None
     invoice: EventInvoice | None = None
+    cancelled_invoice: EventInvoice | None = None
 
 
 _CHANGE = msgpack.Decoder(Change)
@@ -243,4 +247,5 @@ def _event(epoch: Epoch, number: int, time_ms: int, body: bytes) -> WalletEvent:
         change.payment,
         change.deposit,
         change.invoice,
+        change.cancelled_invoice,
     )

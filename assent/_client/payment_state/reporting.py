@@ -75,7 +75,7 @@ class Reporter:
                 db.executemany("DELETE FROM unreported_payment WHERE id = ?", zip(ids))
 
     def report_channels(self) -> None:
-        """Report the payments through channels and the paid invoices. Neither depends on the chain."""
+        """Report the payments through channels and the ended invoices. Neither depends on the chain."""
         index = self._ledger.index
         while ids := index.channels.unreported(_PAGE):
             state = self._ledger.state_of(*ids)
@@ -86,7 +86,7 @@ class Reporter:
         while invoices := index.invoices.unreported(_PAGE):
             with self._book.writing() as db:
                 self._start(now_ms := self._ledger.now_ms())
-                self._log.append([_invoice_paid(invoice) for invoice in invoices], now_ms)
+                self._log.append([_invoice_ended(invoice) for invoice in invoices], now_ms)
                 numbers = [(invoice.number,) for invoice in invoices]
                 db.executemany("UPDATE own_invoice SET is_reported = 1 WHERE number = ?", numbers)
 
@@ -130,9 +130,11 @@ class Reporter:
         return now_ms
 
 
-def _invoice_paid(invoice: StoredInvoice) -> Change:
+def _invoice_ended(invoice: StoredInvoice) -> Change:
     record, preimage = invoice.record, b"" if invoice.paid is None else invoice.paid.preimage
-    paid = EventInvoice(
+    ended = EventInvoice(
         record.payment_hash.hex(), record.key or None, record.note, record.amount_msat, preimage.hex()
     )
-    return Change(EventType.INVOICE_PAID, invoice=paid)
+    if invoice.paid is None:
+        return Change(EventType.INVOICE_CANCELLED, cancelled_invoice=ended)
+    return Change(EventType.INVOICE_PAID, invoice=ended)

@@ -102,7 +102,14 @@ TABLES = (
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
-    *("channel_payment", "own_invoice", "payment_link", "payment_intent", "retry_elsewhere"),
+    *(
+        "channel_payment",
+        "own_invoice",
+        "cancelled_invoice",
+        "payment_link",
+        "payment_intent",
+        "retry_elsewhere",
+    ),
 )
 
 _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOrderRecord]], ...] = (

@@ -12,6 +12,7 @@ from assent._client.channels.invoices.invoices import (
     InvoiceStatus,
     InvoiceWish,
     OwnInvoice,
+    cancel_invoice,
     create_invoice,
     find_invoice,
     invoice_warnings,
@@ -27,7 +28,7 @@ from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, own_invoices_text
 from assent.events import Level
-from cluster.errors import NoQuorum, PeerError, Waiting
+from cluster.errors import ClusterError, NoQuorum, PeerError, Refused, Waiting
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.wallets.backup import qr_text
 from taproot import Network
@@ -41,7 +42,7 @@ _wallet_option = click.option(
 
 @click.group()
 def invoice() -> None:
-    """Create Lightning invoices, see whether they are paid, or decode any. To pay one, run `assent pay INVOICE`."""
+    """Create, follow and cancel Lightning invoices, or decode any. To pay one, run `assent pay INVOICE`."""
 
 
 @invoice.command()
@@ -60,6 +61,11 @@ def show(call: Call, *, text: str) -> None:
 @_wallet_option
 @click.option("--note", default="", metavar="TEXT", help="What the invoice is for. The payer sees it.")
 @click.option(
+    "--description-hash",
+    metavar="HEX",
+    help="SHA-256 of a description that the payer gets another way. The invoice has it in place of the note.",
+)
+@click.option(
     "--expires", default="1h", show_default=True, metavar="DURATION", help="How long the invoice can be paid."
 )
 @click.option(
@@ -69,7 +75,15 @@ def show(call: Call, *, text: str) -> None:
 )
 @click.option("--qr", is_flag=True, help="Also show the invoice as a QR code.")
 def create(
-    call: Call, *, amount: tuple[str, ...], wallet: str, note: str, expires: str, key: str | None, qr: bool
+    call: Call,
+    *,
+    amount: tuple[str, ...],
+    wallet: str,
+    note: str,
+    description_hash: str | None,
+    expires: str,
+    key: str | None,
+    qr: bool,
 ) -> None:
     """Create an invoice, to be paid through your channels.
 
@@ -81,7 +95,7 @@ def create(
       assent invoice create 5,000 sat --note "order 1042" --qr
     """
     amount_msat = 1000 * amount_sats(" ".join(amount), "AMOUNT")
-    wish = InvoiceWish(amount_msat, note, duration_s(expires, "--expires"), key)
+    wish = InvoiceWish(amount_msat, note, duration_s(expires, "--expires"), key, description_hash)
     with _opened(call, wallet) as command:
         made, is_new = create_invoice(command.unlock(), command.wallet, wish)
         warnings = invoice_warnings(command.wallet, made)
@@ -129,6 +143,26 @@ def status(call: Call, *, name: str, wallet: str, wait: str | None) -> None:
     call.output.give(shown, own_invoice_text(call.output, shown))
 
 
+@invoice.command()
+@common
+@passphrase_options
+@click.argument("name", metavar="ID")
+@_wallet_option
+def cancel(call: Call, *, name: str, wallet: str) -> None:
+    """Cancel one of your invoices, so that every payment of it fails.
+
+    ID is as for `status`. The exit code is 11 if the invoice is paid, and 5 if it is just being paid.
+
+    \b
+    Examples:
+      assent invoice cancel order-1042
+    """
+    with _opened(call, wallet) as command:
+        find_invoice(command.wallet, name)  # an unknown one needs no passphrase
+        shown = cancel_invoice(command.unlock(), command.wallet, name)
+    call.output.give(shown, own_invoice_text(call.output, shown))
+
+
 @invoice.command("list")
 @common
 @passphrase_options
@@ -159,13 +193,19 @@ def listed(call: Call, *, wallet: str, most: int) -> None:
 def _check_paid(shown: OwnInvoice) -> None:
     if shown.status is InvoiceStatus.PAID:
         return
-    error = (
-        Waiting("the invoice is not paid yet; run this command again to keep waiting", code="invoice-unpaid")
-        if shown.status is InvoiceStatus.OPEN
-        else NoQuorum(
+    error: ClusterError
+    if shown.status is InvoiceStatus.OPEN:
+        error = Waiting(
+            "the invoice is not paid yet; run this command again to keep waiting", code="invoice-unpaid"
+        )
+    elif shown.status is InvoiceStatus.CANCELLED:
+        error = Refused(
+            f"the invoice was cancelled; {shown.doubt or 'create another'}", code="invoice-cancelled"
+        )
+    else:
+        error = NoQuorum(
             "the invoice has expired, and no payment has been seen; create another", code="request-expired"
         )
-    )
     error.facts = {"invoice": shown}
     raise error
 

@@ -35,9 +35,11 @@ def own_invoice_text(output: Output, invoice: OwnInvoice) -> str:
     is_overpaid = invoice.received_msat > invoice.amount_msat
     facts = {
         "status": f"paid on {local_date(invoice.paid_ms)}" if invoice.paid_ms else invoice.status,
+        "warning": invoice.doubt,
         "amount": output.amounts(msats(invoice.amount_msat)),
         "received": f"{output.amounts(msats(invoice.received_msat))}, says the host" if is_overpaid else "",
         "note": _quoted(invoice.note),
+        "for": invoice.description_hash and f"the description with the hash {invoice.description_hash}",
         "key": _quoted(invoice.key),
         "expires": "" if invoice.paid_ms else local_date(invoice.expires_ms),
         "hash": invoice.payment_hash,

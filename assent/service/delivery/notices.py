@@ -102,9 +102,9 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
             "" if payment.batch in (None, payment.id) else " The same may be true of the rest of its batch."
         )
         text = f"{_named(payment, amounts=amounts)} {happened}{reason}.{others} See: assent payments {payment.id[:12]}"
-    elif event.invoice is not None:
-        amount = _amount(event.invoice.amount_msat // 1000, amounts)
-        text = f"an invoice{amount} {happened}. See: assent invoice status {event.invoice.payment_hash[:12]}"
+    elif (invoice := event.invoice or event.cancelled_invoice) is not None:
+        amount = _amount(invoice.amount_msat // 1000, amounts)
+        text = f"an invoice{amount} {happened}. See: assent invoice status {invoice.payment_hash[:12]}"
     else:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"

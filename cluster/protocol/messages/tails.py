@@ -98,6 +98,9 @@ AirGap = tuple[tuple[int, ...], bool]
 STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", tuple[tuple[int, ...], bool])
 VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", STATUS_AIR_GAP.type)
 
+INVOICE_TOKEN = Field(101, "InvoiceRecord", "token", bytes)
+DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -111,6 +114,8 @@ FIELDS: tuple[Field[Any], ...] = (
     ATTEMPT_LIFE,
     STATUS_AIR_GAP,
     VOTES_AIR_GAP,
+    INVOICE_TOKEN,
+    DESCRIPTION_HASH,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -252,12 +252,20 @@ class InvoicePaidRecord(Body, frozen=True):
     received_msat: _Msat
 
 
+class InvoiceCancelledRecord(Body, frozen=True):
+    """The host said that it takes no payment of an invoice. With `lacks_history`, an earlier host may have taken one."""
+
+    payment_hash: Bytes32
+    lacks_history: bool
+
+
 CHANNEL_KINDS: dict[str, type[Body]] = {
     "payment-channel": ChannelOrderRecord,
     "payment-channel-request": ChannelRequestRecord,
     "payment-channel-result": ChannelResultRecord,
     "invoice": InvoiceRecord,
     "invoice-paid": InvoicePaidRecord,
+    "invoice-cancelled": InvoiceCancelledRecord,
 }
 """The stored names of the records that only a client with a channel wallet has."""
 

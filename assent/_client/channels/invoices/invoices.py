@@ -1,4 +1,4 @@
-"""Creates a channel wallet's own invoices, and looks them up."""
+"""Creates and cancels a channel wallet's own invoices, and looks them up."""
 
 from __future__ import annotations
 
@@ -17,8 +17,9 @@ from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.errors import UsageError
+from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN
 from policy.profile.wording import shown
 from taproot.invoices import is_lightning
 
@@ -26,6 +27,7 @@ __all__ = [
     "InvoiceStatus",
     "InvoiceWish",
     "OwnInvoice",
+    "cancel_invoice",
     "create_invoice",
     "create_invoices",
     "find_invoice",
@@ -38,6 +40,10 @@ __all__ = [
 
 _LOOK_EVERY_S = 0.1
 _HASH = re.compile(r"[0-9a-f]{12,64}")
+_DOUBT = (
+    "the host is new or has lost its records, so it cannot know of an earlier payment; if the payer claims one, ask "
+    "for the receipt (preimage)"
+)
 
 
 class InvoiceStatus(StrEnum):
@@ -46,13 +52,15 @@ class InvoiceStatus(StrEnum):
     OPEN = "open"
     PAID = "paid"
     EXPIRED = "expired"
+    CANCELLED = "cancelled"
 
 
 class OwnInvoice(Struct, frozen=True, kw_only=True):
-    """An invoice of a channel wallet. Only its `preimage` makes it paid, and an expired one may yet prove to be.
+    """An invoice of a channel wallet. Only its `preimage` makes it paid, and any other may yet prove to be.
 
     The preimage proves `amount_msat`. What `received_msat` has beyond that is the host's unverified account.
     `theft` is set only by a call that creates the invoice or repeats its key, and is then as in `NewAddress`.
+    `doubt` says why a cancelled invoice may have been paid before, and is usually empty.
     """
 
     wallet: str
@@ -68,6 +76,8 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     received_msat: int
     preimage: str | None
     theft: str = ""
+    description_hash: str | None = None
+    doubt: str = ""
 
 
 def create_invoice(client: ClientSession, wallet: SyncedWallet, wish: InvoiceWish) -> tuple[OwnInvoice, bool]:
@@ -87,6 +97,31 @@ def create_invoices(
 
     issued, theft = issue(client, wallet, wishes), theft_warning(wallet)
     return [(replace(_shown(wallet, stored), theft=theft), is_new) for stored, is_new in issued]
+
+
+def cancel_invoice(
+    client: ClientSession, wallet: SyncedWallet, name: str, *, token: bytes = b""
+) -> OwnInvoice:
+    """Return an invoice once the host has stored that it fails every payment of it. A token may cancel only its own.
+
+    Raises:
+        AlreadyPaid: the invoice is paid.
+        Waiting: its payment has been accepted, and can no longer be failed.
+    """
+    stored = _named(wallet, name)
+    if token and INVOICE_TOKEN.get(stored.record) != token:
+        raise Refused(
+            "this token did not create the invoice; use `assent invoice cancel`", code="not-your-invoice"
+        )
+    if stored.paid is None:
+        from assent._client.channels.invoices.receiving import ask_to_cancel
+
+        ask_to_cancel(client, wallet, stored.record.payment_hash)
+    if (invoice := find_invoice(wallet, stored.record.payment_hash.hex())).status is InvoiceStatus.PAID:
+        error = AlreadyPaid("the invoice is paid, so it cannot be cancelled; to refund it, pay the payer")
+        error.facts = {"invoice": invoice}
+        raise error
+    return invoice
 
 
 def invoice_warnings(wallet: SyncedWallet, invoice: OwnInvoice) -> tuple[ChannelWarning, ...]:
@@ -118,7 +153,7 @@ def refresh_invoices(client: ClientSession, wallet: SyncedWallet) -> None:
 
 
 def wait_for_invoice(client: ClientSession, wallet: SyncedWallet, name: str, wait_s: float) -> OwnInvoice:
-    """Return an invoice once it is paid or has expired, or as it stands after `wait_s` seconds."""
+    """Return an invoice once it is no longer open, or as it stands after `wait_s` seconds."""
     if (stored := _named(wallet, name)).paid is None:
         from assent._client.channels.invoices.receiving import await_payment
 
@@ -175,6 +210,7 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
 def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
     record, paid = stored.record, stored.paid
     unpaid = InvoiceStatus.EXPIRED if wallet.ledger.now_ms() >= record.expires_ms else InvoiceStatus.OPEN
+    unpaid, hashed = InvoiceStatus.CANCELLED if stored.cancelled else unpaid, DESCRIPTION_HASH.get(record)
     return OwnInvoice(
         wallet=wallet.known.wallet.charter.name,
         payment_hash=record.payment_hash.hex(),
@@ -188,4 +224,6 @@ def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
         paid_ms=None if paid is None else paid.at_ms,
         received_msat=0 if paid is None else paid.received_msat,
         preimage=None if paid is None else paid.preimage.hex(),
+        description_hash=None if hashed is None else hashed.hex(),
+        doubt=_DOUBT if paid is None and stored.cancelled and stored.cancelled.lacks_history else "",
     )

@@ -20,6 +20,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import Misbehaviour, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
+from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN, TAIL_REVISION
 from cluster.protocol.records.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
@@ -58,13 +59,13 @@ def _needs_figures(wallet: SyncedWallet, wishes: Sequence[InvoiceWish]) -> bool:
 
 def _keyed(wallet: SyncedWallet, wish: InvoiceWish) -> StoredInvoice | None:
     stored = None if wish.key is None else wallet.ledger.index.invoices.with_key(wish.key)
-    if stored is not None and (stored.record.amount_msat, stored.record.note) != (
-        wish.amount_msat,
-        wish.note,
-    ):
+    if stored is None:
+        return None
+    terms = stored.record.amount_msat, stored.record.note, DESCRIPTION_HASH.get(stored.record)
+    if terms != (wish.amount_msat, wish.note, wish.hashed):
         raise UsageError(
-            f"the key {shown(wish.key or '', 128)} belongs to an invoice with another amount or note; give each "
-            "invoice its own key",
+            f"the key {shown(wish.key or '', 128)} belongs to an invoice with another amount, note or description "
+            "hash; give each invoice its own key",
             code="key-reused",
         )
     return stored
@@ -88,10 +89,16 @@ def _store(
 
 
 def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet) -> list[InvoiceRecord]:
+    if any(wish.hashed for wish in wishes):
+        line.require_release_14("sign an invoice with a description's hash")
     key, now_ms = group_of(line.wallet).key, wallet.ledger.now_ms()
     asked = [
         NewInvoice(
-            make_invoice_lock(key, wish.amount_msat, os.urandom(32)), now_ms // 1000, wish.life_s, wish.note
+            make_invoice_lock(key, wish.amount_msat, os.urandom(32)),
+            now_ms // 1000,
+            wish.life_s,
+            "" if wish.hashed else wish.note,
+            wish.hashed,
         )
         for wish in wishes
     ]
@@ -102,13 +109,13 @@ def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet)
     said = {item.payment_hash: item for each in (*line.take(), news) for item in each.invoices}
     network = line.wallet.charter.network
     return [
-        _verified(new, said.get(new.lock.payment_hash), network, wish.key or "", now_ms)
+        _verified(new, said.get(new.lock.payment_hash), network, wish, now_ms)
         for new, wish in zip(asked, wishes, strict=True)
     ]
 
 
 def _verified(
-    asked: NewInvoice, said: InvoiceNews | None, network: str, key: str, now_ms: int
+    asked: NewInvoice, said: InvoiceNews | None, network: str, wish: InvoiceWish, now_ms: int
 ) -> InvoiceRecord:
     """Return the record of an invoice that has exactly the terms that were asked for.
 
@@ -123,12 +130,21 @@ def _verified(
     invoice, lock = payable.invoice, asked.lock
     if (invoice.payment_hash, invoice.amount_msat) != (lock.payment_hash, lock.msat):
         raise _invalid("has another payment hash or amount")
-    terms = payable.final_delta, invoice.words, invoice.expires_s
-    if terms != (FINAL_DELTA, asked.note, asked.made_s + asked.life_s):
+    terms = payable.final_delta, invoice.words, payable.description_hash, invoice.expires_s
+    if terms != (FINAL_DELTA, asked.note, asked.description_hash, asked.made_s + asked.life_s):
         raise _invalid("has another final delta, description or expiry")
-    return InvoiceRecord(
-        now_ms, lock.payment_hash, key, invoice.text, lock.msat, asked.note, invoice.expires_s * 1000
+    record = InvoiceRecord(
+        now_ms,
+        lock.payment_hash,
+        wish.key or "",
+        invoice.text,
+        lock.msat,
+        wish.note,
+        invoice.expires_s * 1000,
     )
+    for field, content in ((INVOICE_TOKEN, wish.token), (DESCRIPTION_HASH, wish.hashed)):
+        record = field.put(record, content, [TAIL_REVISION]) if content else record
+    return record
 
 
 def _invalid(problem: str) -> Misbehaviour:

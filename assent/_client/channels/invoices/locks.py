@@ -35,7 +35,7 @@ def forgotten_invoices(ledger: Ledger, arrived: Sequence[News]) -> RestoreInvoic
     )
     stored = filter(None, map(ledger.index.invoices.with_hash, unknown))
     records = [
-        each.record for each in stored if each.paid is None and each.record.expires_ms > ledger.now_ms()
+        each.record for each in stored if not each.has_ended and each.record.expires_ms > ledger.now_ms()
     ]
     data, old = b"", []
     with suppress(OSError):

@@ -1,4 +1,4 @@
-"""Learns from the host which of our invoices are paid. Only an invoice's preimage counts."""
+"""Learns from the host which of our invoices are paid or cancelled. Only its preimage makes one paid."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from assent._client.channels.capacity import refresh_capacity
-from assent._client.channels.host_link import refusal_error
+from assent._client.channels.host_link import ANSWER_S, refusal_error
 from assent._client.channels.invoices.locks import forgotten_invoices
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.payment_state.ledger import Ledger
@@ -16,12 +16,20 @@ from assent._client.payments.waiting import has_service
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.devices.host_call import HostCall
-from cluster.errors import PeerError
-from cluster.features.channels.protocol.payments import MAX_BATCH, AskInvoices, News
-from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
+from cluster.errors import Misbehaviour, PeerError, Waiting
+from cluster.features.channels.protocol.payments import (
+    BEING_PAID,
+    MAX_BATCH,
+    AskInvoices,
+    CancelInvoices,
+    InvoiceNews,
+    News,
+    PaymentAsks,
+)
+from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
-__all__ = ["InvoiceWatch", "ask_about_all", "await_payment", "store_paid"]
+__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "store_news"]
 
 _LATE_MS = 2 * 86_400_000
 """How long after its expiry an invoice is asked about. HTLCs that came in time may wait 144 blocks for the members."""
@@ -31,27 +39,51 @@ _ASK_EVERY_S = 4.0
 
 _NEXT_PAGE_S = 0.5
 
+_LAST_ANSWER_S = 2.0
+"""How long the host gets for the question at the end of a wait."""
 
-def store_paid(ledger: Ledger, arrived: Sequence[News]) -> bool:
-    """Store and report the payments of our invoices that the news proves. Return True if there was a new one."""
-    said = [item for news in arrived for item in news.invoices]
-    proven = {s.payment_hash: s for s in said if s.preimage and hash_of(s.preimage) == s.payment_hash}
-    index, now_ms, records = ledger.index.invoices, ledger.now_ms(), list[InvoicePaidRecord]()
+
+def store_news(ledger: Ledger, arrived: Sequence[News]) -> bool:
+    """Store and report the payments that the news proves, and its cancellations. Return True if one was new."""
+    said, index = [item for news in arrived for item in news.invoices], ledger.index.invoices
+    proven = {item.payment_hash: item for item in said if _proves_payment(item)}
     unpaid = filter(None, (index.with_hash(s.payment_hash) for s in said if s.payment_hash not in proven))
-    index.unwatch([s.record.payment_hash for s in unpaid if s.record.expires_ms + _LATE_MS < now_ms])
-    if not proven:
+    index.unwatch([s.record.payment_hash for s in unpaid if s.record.expires_ms + _LATE_MS < ledger.now_ms()])
+    ended = ({item.payment_hash: item for item in said if item.is_cancelled} | proven).values()
+    if not any(_ending(ledger, item) for item in ended):
         return False
     with ledger.locked():
-        for stored in filter(None, map(index.with_hash, proven)):
-            item, amount_msat = proven[stored.record.payment_hash], stored.record.amount_msat
-            # BOLT 4 lets a payee take up to twice the amount.
-            received_msat = max(amount_msat, min(item.received_msat, 2 * amount_msat))
-            if stored.paid is None and item.preimage is not None:
-                records.append(InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, received_msat))
-        if records:
+        if records := [record for item in ended if (record := _ending(ledger, item))]:
             ledger.append(records)
             Reporter(ledger).report_channels()
     return bool(records)
+
+
+def _proves_payment(item: InvoiceNews) -> bool:
+    return item.preimage is not None and hash_of(item.preimage) == item.payment_hash
+
+
+def _ending(ledger: Ledger, item: InvoiceNews) -> InvoicePaidRecord | InvoiceCancelledRecord | None:
+    """Return the record that is due for the news of a paid or cancelled invoice."""
+    stored, now_ms = ledger.index.invoices.with_hash(item.payment_hash), ledger.now_ms()
+    if stored is None or stored.paid is not None:
+        return None
+    if item.preimage is not None and _proves_payment(item):
+        amount_msat = stored.record.amount_msat
+        # BOLT 4 lets a payee take up to twice the amount.
+        received_msat = max(amount_msat, min(item.received_msat, 2 * amount_msat))
+        return InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, received_msat)
+    return None if stored.cancelled else InvoiceCancelledRecord(now_ms, item.payment_hash, item.lacks_history)
+
+
+def _corrections(ledger: Ledger, line: NewsLine, arrived: Sequence[News]) -> list[PaymentAsks]:
+    """Return the requests for a host that lacks open invoices, or whose records are from before a cancellation."""
+    said = (item for news in arrived for item in news.invoices)
+    payable = {s.payment_hash for s in said if s.invoice and not s.is_cancelled and not s.preimage}
+    stored = filter(None, map(ledger.index.invoices.with_hash, payable))
+    revived = tuple(each.record.payment_hash for each in stored if each.cancelled)[:MAX_BATCH]
+    cancel = CancelInvoices(revived) if revived and line.has_release_14 else None
+    return [asks for asks in (cancel, forgotten_invoices(ledger, arrived)) if asks is not None]
 
 
 class InvoiceWatch:
@@ -61,7 +93,7 @@ class InvoiceWatch:
         self._ledger, self._line = ledger, line
         self._after, self._ask_at = 0, 0.0
         self._call: HostCall | None = None
-        self._restoring: HostCall | None = None
+        self._correcting: list[HostCall] = []
 
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, and ask the next question if it is due. Return True if a record was added."""
@@ -72,11 +104,11 @@ class InvoiceWatch:
             self._call = self._line.send(AskInvoices(tuple(hash_ for _, hash_ in page))) if page else None
             self._after = page[-1][0] if len(page) == MAX_BATCH else 0
             self._ask_at = time.monotonic() + (_NEXT_PAGE_S if self._after else _ASK_EVERY_S)
-        if (forgotten := forgotten_invoices(self._ledger, arrived)) is not None:
-            if self._restoring is not None:
-                self._restoring.end()
-            self._restoring = self._line.send(forgotten)
-        return store_paid(self._ledger, arrived)
+        if corrections := _corrections(self._ledger, self._line, arrived):
+            for call in self._correcting:
+                call.end()
+            self._correcting = list(map(self._line.send, corrections))
+        return store_news(self._ledger, arrived)
 
 
 def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
@@ -89,29 +121,62 @@ def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
         refresh_capacity(wallet, line)
 
 
+def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: bytes) -> None:
+    """Store that the host has cancelled an invoice, or that it is paid. Raise ClusterError if neither is so."""
+    with news_line(client, wallet.known.wallet) as line:
+        line.require_release_14("cancel an invoice")
+        news = line.ask(CancelInvoices((payment_hash,)))
+        store_news(wallet.ledger, [*line.take(), news])
+    item = next(
+        (each for each in news.invoices if each.payment_hash == payment_hash), InvoiceNews(payment_hash)
+    )
+    if item.is_cancelled or _proves_payment(item):
+        return
+    if (refused := news.refused or item.refused) is None:
+        raise Misbehaviour(
+            "the host neither cancels the invoice nor says why; check that machine",
+            code="channel-host-invalid",
+        )
+    if refused.tag == BEING_PAID:
+        raise Waiting(
+            "the invoice was not cancelled, since its payment has just been accepted; keep the members running, and "
+            f"see `assent invoice status {payment_hash.hex()[:12]} --wait 1m`",
+            code="invoice-being-paid",
+        )
+    raise refusal_error(refused, "the invoice was not cancelled")
+
+
 def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceRecord, wait_s: float) -> None:
-    """Ask about one invoice, and go on until it is paid, has expired, or `wait_s` seconds have passed."""
-    ledger, end_s, ask_at = wallet.ledger, time.monotonic() + wait_s, 0.0
+    """Ask about one invoice until it is no longer open, or for `wait_s`. Raise PeerError if the host is silent then."""
+    ledger, ask_at = wallet.ledger, 0.0
+    end_s = time.monotonic() + min(wait_s, (invoice.expires_ms - ledger.now_ms()) / 1000)
+    least_s = _LAST_ANSWER_S if end_s > time.monotonic() else wait_s or ANSWER_S
     with news_line(client, wallet.known.wallet) as line:
         while True:
-            is_last = time.monotonic() >= end_s or ledger.now_ms() >= invoice.expires_ms
-            if is_last or time.monotonic() >= ask_at:
-                _ask(wallet, line, (invoice.payment_hash,))
+            if (left_s := end_s - time.monotonic()) <= 0 or time.monotonic() >= ask_at:
+                try:
+                    _ask(wallet, line, (invoice.payment_hash,), max(left_s, least_s))
+                except PeerError as error:
+                    if error.code != "channel-host-unreachable" or time.monotonic() >= end_s:
+                        raise
                 ask_at = time.monotonic() + _ASK_EVERY_S
-            store_paid(ledger, line.take())
+            store_news(ledger, line.take())
             stored = ledger.index.invoices.with_hash(invoice.payment_hash)
-            if is_last or stored is None or stored.paid is not None:
+            if left_s <= 0 or stored is None or stored.has_ended:
                 break
-            line.wait(min(ask_at, end_s) - time.monotonic())
+            with suppress(PeerError):
+                line.wait(min(ask_at, end_s) - time.monotonic())
         if not has_service(wallet):
             refresh_capacity(wallet, line)
 
 
-def _ask(wallet: SyncedWallet, line: NewsLine, hashes: tuple[bytes, ...]) -> None:
-    news = line.ask(AskInvoices(hashes))
+def _ask(
+    wallet: SyncedWallet, line: NewsLine, hashes: tuple[bytes, ...], timeout_s: float = ANSWER_S
+) -> None:
+    news = line.ask(AskInvoices(hashes), timeout_s)
     if news.refused is not None:
         raise refusal_error(news.refused, "the host does not show the invoices")
-    if (forgotten := forgotten_invoices(wallet.ledger, [news])) is not None:
+    for asks in _corrections(wallet.ledger, line, [news]):
         with suppress(PeerError):  # what was paid is stored all the same
-            line.ask(forgotten)
-    store_paid(wallet.ledger, line.take())
+            line.ask(asks, timeout_s)
+    store_news(wallet.ledger, line.take())

@@ -13,16 +13,19 @@ from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import (
+    BEING_PAID,
     MAX_BATCH,
     InvoiceNews,
     NewInvoice,
     OldInvoice,
     PayTrouble,
 )
+from frost.locks import LOCK_SIZE
 from lightning import invoices
 from lightning.log import capacity, queries
 from lightning.log.state import Accepted
-from lightning.preimages import check_invoice_lock
+from lightning.log.steps import Accept
+from lightning.preimages import InvoiceLock, check_invoice_lock
 from lightning.values import Refusal, Value
 from taproot.invoices import NotProven
 
@@ -39,7 +42,10 @@ _NO_COINS = (
 
 
 class Issued(Value, frozen=True):
-    """One of our invoices. `secret` is its payment secret, and `client` the identity that asked for it."""
+    """One of our invoices. `secret` is its payment secret, and `client` the identity that asked for it.
+
+    One that these records have not had from its start has a `life_s` of 0.
+    """
 
     asked: NewInvoice
     client: bytes
@@ -48,11 +54,20 @@ class Issued(Value, frozen=True):
     preimage: bytes | None = None
     received_msat: int = 0
     paid_at_ms: int = 0
+    is_cancelled: bool = False
 
     def news(self) -> InvoiceNews:
         """Return what a client is told."""
         payment_hash = self.asked.lock.payment_hash
-        return InvoiceNews(payment_hash, self.text, self.preimage, self.received_msat, self.paid_at_ms)
+        return InvoiceNews(
+            payment_hash,
+            self.text,
+            self.preimage,
+            self.received_msat,
+            self.paid_at_ms,
+            is_cancelled=self.is_cancelled,
+            lacks_history=self.is_cancelled and not self.asked.life_s,
+        )
 
 
 class Invoices:
@@ -95,9 +110,7 @@ class Invoices:
 
     def _restore(self, old: OldInvoice, client: bytes) -> Issued:
         context, group, lock = self._wallet.context, self._wallet.group, old.lock
-        if not self._unpaid.has_left(client, context.now_ms):
-            raise Refusal(PayTrouble.BUSY, "this client has too many invoices that are unpaid; try again")
-        self._unpaid.use(client, 1, context.now_ms)
+        self._use_allowance(client)
         check_invoice_lock(group.key, lock)
         try:
             payable = invoices.read_payable(old.invoice, group.network)
@@ -113,6 +126,44 @@ class Invoices:
         issued = Issued(asked, client, payable.secret, old.invoice)
         self._shelf.put(issued, lock.payment_hash, is_open=False)
         return issued
+
+    def cancel(self, hashes: Sequence[bytes], client: bytes) -> list[InvoiceNews]:
+        """Store that invoices take no payment, and return the news of each. Raise Refusal while the log is unread."""
+        log, news = self._wallet.log, []
+        if not log.is_current or log.may_be_behind:  # members may hold an `accept` that we have not seen
+            raise log.obstacle()
+        for payment_hash in hashes:
+            try:
+                news.append(self._cancel(payment_hash, client).news())
+            except Refusal as refusal:
+                news.append(InvoiceNews(payment_hash, refused=shown(refusal)))
+        return news
+
+    def _cancel(self, payment_hash: bytes, client: bytes) -> Issued:
+        issued, records = self.find(payment_hash), self._wallet.records
+        if issued is not None and issued.preimage:
+            return issued
+        # An entry in flight is never replaced, so its `accept` is as final as a certified one.
+        steps = () if records.pending is None else records.pending.steps
+        accepted = (*records.state.accepted, *(step for step in steps if isinstance(step, Accept)))
+        if any(each.invoice.payment_hash == payment_hash for each in accepted):
+            raise Refusal(BEING_PAID, "its payment has been accepted")
+        if issued is None:  # stored all the same, or a `RestoreInvoices` on its way would make it payable
+            self._use_allowance(client)
+            issued = Issued(NewInvoice(InvoiceLock(payment_hash, 0, bytes(LOCK_SIZE)), 0, 0), client, b"", "")
+        if not issued.is_cancelled:
+            issued = replace(issued, is_cancelled=True)
+            self._shelf.put(issued, payment_hash, is_open=False)
+        return issued
+
+    def _use_allowance(self, client: bytes) -> None:
+        now_ms = self._wallet.context.now_ms
+        if not self._unpaid.has_left(client, now_ms):
+            raise Refusal(
+                PayTrouble.BUSY,
+                "this client has made too many invoices that are unpaid; try again in a second",
+            )
+        self._unpaid.use(client, 1, now_ms)
 
     def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
         """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""
@@ -146,17 +197,19 @@ class Invoices:
             )
         if not capacity.is_small(lock.msat) and wallet.members.channels_covered() == 0:
             raise Refusal(Trouble.NO_COINS, _NO_COINS)
-        if not self._unpaid.has_left(client, wallet.context.now_ms):
-            raise Refusal(
-                PayTrouble.BUSY,
-                "this client has made too many invoices that are unpaid; try again in a second",
-            )
-        self._unpaid.use(client, 1, wallet.context.now_ms)
+        self._use_allowance(client)
         check_invoice_lock(wallet.group.key, lock)
         key, secret = wallet.context.key, wallet.context.turn.random()
         assert key is not None
         terms = invoices.InvoiceTerms(
-            lock.msat, lock.payment_hash, secret, new.made_s, new.life_s, new.note, paths
+            lock.msat,
+            lock.payment_hash,
+            secret,
+            new.made_s,
+            new.life_s,
+            new.note,
+            paths,
+            description_hash=new.description_hash,
         )
         try:
             issued = Issued(new, client, secret, invoices.write_invoice(key, wallet.group.network, terms))

@@ -16,6 +16,7 @@ from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradab
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
     AskQuote,
+    CancelInvoices,
     PayInvoices,
     PaymentAsks,
     RestoreInvoices,
@@ -53,12 +54,14 @@ class Money:
         wallet = self._wallet
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices):
+        elif not isinstance(asks, AskInvoices | CancelInvoices):
             ask_upgrade(wallet)
         if isinstance(asks, AskQuote | PayInvoices):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self._invoices.news(payment_hash) for payment_hash in asks.hashes]
+        elif isinstance(asks, CancelInvoices):
+            news = self._invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
             news = self._invoices.restore(asks.invoices, message.header.sender)
         elif self._can_be_paid():

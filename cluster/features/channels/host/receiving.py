@@ -136,9 +136,14 @@ class Receiver:
         return None
 
     def _payable(self, state: State, part: _Part) -> InvoiceLock | None:
-        """Return the lock of the invoice that a part pays, unless that is unknown, paid, expired or for another sum."""
+        """Return the lock of the invoice that a part pays, unless that is unknown, not open or for another sum."""
         issued, arrived = self._invoices.find(part.htlc.payment_hash), part.arrived
-        if issued is None or issued.preimage or state.accepted_for(part.htlc.payment_hash):
+        if (
+            issued is None
+            or issued.preimage
+            or issued.is_cancelled
+            or state.accepted_for(part.htlc.payment_hash)
+        ):
             return None
         asked = issued.asked
         is_expired = self._wallet.context.turn.now.wall_ms > 1_000 * (asked.made_s + asked.life_s)

@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import InvoiceLock
 from lightning.log.steps import CertifiedEntry, Verdicts
@@ -43,6 +44,8 @@ class NewInvoice(Value, frozen=True):
     made_s: U63
     life_s: U32
     note: Annotated[str, Meta(max_length=639)] = ""
+    description_hash: Bytes32 | None = None
+    """Replaces the description. A host before revision 9 cannot read it."""
 
 
 class AddInvoices(Value, frozen=True, tag="add-invoices"):
@@ -70,7 +73,16 @@ class RestoreInvoices(Value, frozen=True, tag="restore-invoices"):
     invoices: Annotated[tuple[OldInvoice, ...], Meta(max_length=MAX_BATCH)]
 
 
-PaymentAsks = AskQuote | PayInvoices | AddInvoices | AskInvoices | RestoreInvoices
+class CancelInvoices(Value, frozen=True, tag="cancel-invoices"):
+    """Asks a host of revision 9 to accept no HTLC for these invoices from now on, unless it has accepted some."""
+
+    hashes: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
+
+
+BEING_PAID = "invoice-being-paid"
+"""The tag of a cancellation that comes after the HTLCs were accepted, and before their preimage is known."""
+
+PaymentAsks = AskQuote | PayInvoices | AddInvoices | AskInvoices | RestoreInvoices | CancelInvoices
 
 
 class Progress(StrEnum):
@@ -132,6 +144,9 @@ class InvoiceNews(Value, frozen=True):
     received_msat: Msat = 0
     paid_at_ms: U63 = 0
     refused: Refused | None = None
+    is_cancelled: Annotated[bool, SINCE_14] = False
+    lacks_history: Annotated[bool, SINCE_14] = False
+    """True if a cancelled invoice is older than the host's records, which therefore miss any earlier payment."""
 
 
 class Quote(Value, frozen=True):
