@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from msgspec.structs import replace
 
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.protocol.channel_facts import Forwarding
 from lightning.invoices import Hint
-from lightning.log import queries
 from lightning.log.state import Channel
 from lightning.values import Value
 from lightning.wire import messages as wire
@@ -18,10 +20,13 @@ MAX_HINTS = 6
 MAX_STORED, STORE_EVERY_MS = 8, 600_000
 """A channel's allowance of records, since its peer can sign new terms hundreds of times a second."""
 
+_MAX_MSAT = 21 * 10**17
+
 
 class _Heard(Value, frozen=True):
     hint: Hint
     timestamp: int
+    forwarding: Forwarding = Forwarding()
 
 
 class Hints:
@@ -31,6 +36,8 @@ class Hints:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
         self._unstored: dict[bytes, _Heard] = {}
+        self.choose: Callable[[], list[bytes]] = list
+        """Returns the channels with known terms that an invoice should name, the best first."""
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
         """Keep an update that the peer has signed, if it is about a channel with it."""
@@ -43,28 +50,29 @@ class Hints:
         channel_id = next(iter(same or [key for key in fitting if key not in heard] or fitting), None)
         if channel_id is None:
             return
-        hint, before = (
-            Hint(peer, update.scid, update.base_msat, update.ppm, update.delta),
-            heard.get(channel_id),
-        )
-        if before is None or (hint != before.hint and update.timestamp >= before.timestamp):
-            self._unstored[channel_id] = _Heard(hint, update.timestamp)
+        hint = Hint(peer, update.scid, update.base_msat, update.ppm, update.delta)
+        forwarding = Forwarding(min(update.min_msat, _MAX_MSAT), min(update.max_msat, _MAX_MSAT))
+        before = heard.get(channel_id)
+        if before is None or (
+            (hint, forwarding) != (before.hint, before.forwarding) and update.timestamp >= before.timestamp
+        ):
+            self._unstored[channel_id] = _Heard(hint, update.timestamp, forwarding)
             self._store()
 
     def paths(self) -> tuple[tuple[Hint, ...], ...]:
-        """Return the hints for an invoice: the channels with a connection first, and then those that can take most."""
-        wallet, heard = self._wallet, self._shelf.open | self._unstored
+        """Return the hints for an invoice."""
+        heard = self._shelf.open | self._unstored
+        return tuple((self._by_alias(key, heard[key].hint),) for key in self.choose()[:MAX_HINTS])
 
-        def rank(channel: Channel) -> tuple[bool, int]:
-            return wallet.peers.connection(channel.proposal.peer) is None, -queries.receivable_msat(channel)
+    def forwarding(self, channel_id: bytes) -> Forwarding | None:
+        """Return the amounts that the peer forwards into a channel, or None if it has not said."""
+        heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
+        return None if heard is None else heard.forwarding
 
-        known = [
-            each for each in wallet.records.state.channels if each.id in heard and queries.is_usable(each)
-        ]
-        return tuple(
-            (self._by_alias(channel.id, heard[channel.id].hint),)
-            for channel in sorted(known, key=rank)[:MAX_HINTS]
-        )
+    def funding_height(self, channel_id: bytes) -> int:
+        """Return the height in the short id by which the peer knows a channel, or 0."""
+        heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
+        return 0 if heard is None else heard.hint.scid >> 40
 
     def tidy(self) -> None:
         """Store the hints that had to wait, and drop those of channels that have left the log."""
@@ -87,4 +95,6 @@ class Hints:
         note = self._wallet.records.notes.get(channel.id)
         if channel.proposal.peer != peer or channel.terms is None or note is None or note.view is None:
             return False
-        return (scid >> 40, scid & 0xFFFF) == (note.view.funding_height, channel.terms.vout)
+        # After a reorganisation the peer may keep the short id that the funding had first.
+        heights = {note.view.funding_height, note.taken_height} - {0}
+        return scid >> 40 in heights and scid & 0xFFFF == channel.terms.vout

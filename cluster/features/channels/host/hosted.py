@@ -18,6 +18,8 @@ from cluster.features.channels.host.records import HostRecords, Note, PeerAhead,
 from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelf, Shelves
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.ability import Condition, condition_of
+from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.tx import Tx
@@ -208,16 +210,35 @@ class Hosted:
     @property
     def is_ending(self) -> bool:
         """True if the channel is closing or must close, so that it takes no new HTLC."""
-        channel, note = self.logged, self.note
-        is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
-        is_closing = is_closing or self.reason_to_close is not None or self.is_outdated
+        channel = self.logged
+        return channel is None or not is_usable(channel) or self._is_closing or self.is_outdated
+
+    @property
+    def _is_closing(self) -> bool:
+        note = self.note
+        is_asked = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
         is_spent = note.view is not None and note.view.ending is not None
-        return channel is None or not is_usable(channel) or is_closing or is_spent or self.is_exiting
+        return is_asked or is_spent or self.reason_to_close is not None or self.is_exiting
+
+    @property
+    def facts(self) -> ChannelFacts:
+        """What decides the condition of a channel that is in the log."""
+        talk, view = self.talk, self.note.view
+        return ChannelFacts(
+            is_connected=self.connection is not None,
+            is_resumed=talk is not None and talk.is_live,
+            is_halted=(talk is not None and talk.trouble is not None)
+            or self.is_outdated
+            or not self.has_book,
+            is_ending=self._is_closing,
+            is_spent=view is not None and view.closing_height > 0,
+            lacks_members=bool(self.awaited),
+        )
 
     @property
     def takes_htlcs(self) -> bool:
         """True if HTLCs can be added now or in a moment."""
-        return self.is_talking and not self.is_ending and self.has_book and not self.awaited
+        return self.logged is not None and condition_of(self.logged, self.facts) is Condition.READY
 
     @property
     def has_book(self) -> bool:

@@ -79,6 +79,8 @@ class Note(Value, frozen=True, tag="note"):
     """Why the channel failed, or why the last request for it was refused."""
     ended: Phase | None = None
     view: ChannelView | None = None
+    taken_height: int = 0
+    """The height of the funding when the peer took it as confirmed."""
     alias: bytes = b""
     """The id by which the peer forwards to us, if its `channel_ready` named one."""
 

@@ -41,7 +41,7 @@ _RECENT_MS = 60_000
 def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
     """Return the certified state, and the host's own account of everything else."""
     members, records, context = wallet.members, wallet.records, wallet.context
-    uncovered = _uncovered(wallet)
+    uncovered = uncovered_channels(wallet)
     listed = [
         _ended(note, note.ended) if note.ended else _live(channels[note.channel], uncovered)
         for note in records.notes.values()
@@ -146,8 +146,14 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
     if is_recent or not hosted.wallet.log.leads:
         return hosted.note.trouble
-    refusal = claim_warning(hosted) or _obstacle(workers) or _advice(hosted, phase, uncovered)
+    refusal = lasting_trouble(workers, phase, uncovered)
     return hosted.note.trouble if refusal is None else shown(refusal)
+
+
+def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
+    """Return what hinders a channel that has commitments, whatever became of the last request for it."""
+    hosted = workers.hosted
+    return claim_warning(hosted) or _obstacle(workers) or _advice(hosted, phase, uncovered)
 
 
 def _obstacle(workers: ChannelWorkers) -> Refusal | None:
@@ -190,7 +196,7 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
     return _NO_COINS if hosted.id in uncovered else None
 
 
-def _uncovered(wallet: WalletParts) -> Collection[bytes]:
+def uncovered_channels(wallet: WalletParts) -> Collection[bytes]:
     """Return the channels that the wallet's coins do not cover, if they cover first those that can receive most."""
     inbound_msat = {
         each.id: msat for each in wallet.records.state.channels if (msat := receivable_msat(each))

@@ -1,8 +1,8 @@
-"""Remembers across restarts since when a channel has not been ready, and where its peer saw the funding confirm."""
+"""Remembers across restarts since when a channel has not been ready."""
 
 from __future__ import annotations
 
-from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.protocol.ability import BRIEF_S, Condition
 from lightning.values import Value
 
@@ -26,15 +26,12 @@ class Timeline:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet = wallet
-        self._stored, self._taken = wallet.shelves.add("waits", _Since), wallet.shelves.add("fundings", int)
+        self._stored = wallet.shelves.add("waits", _Since)
         self._brief: dict[bytes, _Since] = {}
         self._ready_at_ms: dict[bytes, int] = {}
 
-    def follow(self, hosted: Hosted, condition: Condition) -> None:
+    def follow(self, key: bytes, condition: Condition) -> None:
         """Take note of a channel's condition now."""
-        key, note = hosted.id, hosted.note
-        if key not in self._taken.open and note.second_point and note.view and note.view.funding_height:
-            self._taken.put(note.view.funding_height, key, is_open=True)
         if condition is Condition.READY:
             self._end_wait(key)
         else:
@@ -43,9 +40,8 @@ class Timeline:
     def tidy(self) -> None:
         """Forget the channels that have left the log."""
         state = self._wallet.records.state
-        for shelf in (self._stored, self._taken):
-            if gone := [key for key in shelf.open if state.channel(key) is None]:
-                shelf.drop(*gone)
+        if gone := [key for key in self._stored.open if state.channel(key) is None]:
+            self._stored.drop(*gone)
         self._brief = {key: since for key, since in self._brief.items() if state.channel(key)}
 
     def waited(self, channel_id: bytes) -> tuple[int, int]:
@@ -56,10 +52,6 @@ class Timeline:
         seconds = (self._wallet.context.turn.now.wall_ms - since.at_ms) // 1_000
         blocks = self._wallet.members.tip() - since.height if since.height else 0
         return min(max(0, seconds), _MAX_U32), max(0, blocks)
-
-    def taken_height(self, channel_id: bytes) -> int:
-        """Return the funding's height when the peer sent `channel_ready`, or 0."""
-        return self._taken.open.get(channel_id, 0)
 
     def _wait(self, key: bytes, kind: str) -> None:
         now_ms, tip = self._wallet.context.turn.now.wall_ms, self._wallet.members.tip()

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host import requests
 from cluster.features.channels.host.accepting import accept_channel
+from cluster.features.channels.host.accounts import Accounts
 from cluster.features.channels.host.addresses import AddressRelay
 from cluster.features.channels.host.aliases import AliasKeeper
 from cluster.features.channels.host.channel import ChannelWorkers
@@ -32,7 +33,6 @@ from cluster.features.channels.host.reminding import Reminders
 from cluster.features.channels.host.returning import Returns
 from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelves
-from cluster.features.channels.host.status import status_of
 from cluster.features.channels.host.succession import Succession
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.claims import ClaimLeader
@@ -87,6 +87,7 @@ class HostedWallet:
         self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
+        self.accounts = Accounts(self.parts, self._channels, self.money.hints)
         self.succession = Succession(self.parts)
         self._notes = Notekeeper(self.parts, self.succession)
         self._aliases = AliasKeeper(self.parts)
@@ -173,7 +174,8 @@ class HostedWallet:
                 return None
             refused = shown(refusal)
         self.run()
-        status, addresses = status_of(self.parts, self._channels), self.addresses.shown()
+        self.accounts.follow(at_once=True)
+        status, addresses = self.accounts.status(), self.addresses.shown()
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
     def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
@@ -198,6 +200,7 @@ class HostedWallet:
             if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
                 break
         self._recovery.run()
+        self.accounts.follow()
         self.money.end_turn()
         parts.rounds.flush()
         self.handover.flush()

@@ -177,7 +177,7 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
 
 
 def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:
-    if condition is Condition.MEMBERS_ASLEEP and not facts.is_connected:
+    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and not facts.is_connected:
         yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)

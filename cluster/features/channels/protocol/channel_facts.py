@@ -1,4 +1,4 @@
-"""What only the host knows about whether a channel carries payments. It can lower a certified figure, but raise none."""
+"""What only the host knows about whether a channel carries payments. It can raise no certified figure."""
 
 from __future__ import annotations
 

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.ability import Condition, ability_of, condition_of, sending_range_msat
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Quote
 from lightning.invoices import Payable, read_payable
 from lightning.log import queries
-from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, State
 from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
@@ -76,8 +76,7 @@ def known_tip(wallet: WalletParts) -> int:
 
 def first_hop(channel: Channel) -> FirstHop:
     """Return what a channel can take now."""
-    least_msat = max(1, terms_of(channel).theirs.limits.htlc_min_msat)
-    spendable_msat, slots = queries.spendable_msat(channel), queries.free_slots(channel)
+    (least_msat, spendable_msat), slots = sending_range_msat(channel), queries.free_slots(channel)
     return FirstHop(channel.id, channel.proposal.peer, spendable_msat, least_msat, slots)
 
 
@@ -116,10 +115,8 @@ def why_later(wallet: WalletParts, channel_ids: Iterable[bytes]) -> Later:
     for hosted in (wallet.channels[channel_id] for channel_id in channel_ids):
         if hosted.connection is None:
             return Later(PayTrouble.PEER_AWAY, unreachable(hosted).reason)
-        if not hosted.takes_htlcs:
-            return Later(
-                PayTrouble.PEER_AWAY, "the peer has not resumed the channel; see `assent channel list`"
-            )
+        if not hosted.takes_htlcs and (hindrances := ability_of(hosted.channel, hosted.facts).hindrances):
+            return Later(PayTrouble.PEER_AWAY, f"{hindrances[0].why}; see `assent channel list`")
     return Later(PayTrouble.BUSY, "other payments in flight use the channels' capacity")
 
 
@@ -128,9 +125,7 @@ def _takes_htlcs(wallet: WalletParts, channel: Channel) -> bool:
 
 
 def _stays(hosted: Hosted) -> bool:
-    note = hosted.note
-    is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
-    return hosted.needs_peer and not is_closing and not hosted.is_exiting
+    return condition_of(hosted.channel, hosted.facts) not in (Condition.CLOSING, Condition.ENDED)
 
 
 def _hoped_for(state: State, channel: Channel) -> FirstHop:

@@ -1,0 +1,117 @@
+"""Gathers the facts from which `ability_of` judges each channel, for the host's status and for its invoices."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.status import lasting_trouble, status_of, uncovered_channels
+from cluster.features.channels.host.timeline import Timeline
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
+from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
+from cluster.features.channels.protocol.ability import condition_of
+from cluster.features.channels.protocol.channel_facts import ChannelFacts
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.requests import HostedChannel, Status
+from lightning.values import Refusal
+
+FOLLOW_EVERY_MS = 1_000
+
+UNANSWERED_MS = 60_000
+"""How long a peer may owe its answer to an update before the channel counts as halted."""
+
+_UNANSWERED = Refusal(
+    Trouble.PEER_UNREACHABLE,
+    f"the peer is connected, but does not answer the channel's last update; if that lasts, close it {WITH_FORCE}",
+)
+
+
+class Accounts:
+    """The host's account of one wallet's channels."""
+
+    def __init__(self, wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers], hints: Hints) -> None:
+        self._wallet, self._channels, self._hints = wallet, channels, hints
+        self._timeline, self._follow_at_ms = Timeline(wallet), 0
+        hints.choose = self._hinted
+
+    def follow(self, *, at_once: bool = False) -> None:
+        """Store since when each channel waits, and where its peer saw the funding confirm."""
+        now_ms = self._wallet.context.now_ms
+        if not self._wallet.log.leads or (now_ms < self._follow_at_ms and not at_once):
+            return
+        self._follow_at_ms = now_ms + FOLLOW_EVERY_MS
+        self._timeline.tidy()
+        for workers in self._channels.values():
+            hosted, note = workers.hosted, workers.hosted.note
+            if hosted.logged is not None:
+                self._timeline.follow(hosted.id, condition_of(hosted.logged, _present(workers)))
+                if note.second_point and note.view and not note.taken_height:
+                    hosted.amend(taken_height=note.view.funding_height)
+
+    def status(self) -> Status:
+        """Return the status with the facts of each certified channel. This stores nothing."""
+        status, uncovered = status_of(self._wallet, self._channels), uncovered_channels(self._wallet)
+        listed = (
+            replace(each, facts=self._facts(each, each.channel in uncovered)) for each in status.channels
+        )
+        return replace(status, channels=tuple(listed))
+
+    def _hinted(self) -> list[bytes]:
+        self.follow(at_once=True)
+        known = abilities_of(self.status(), self._wallet.group.w).items()
+        return worth_hinting({key: each for key, each in known if self._hints.forwarding(key) is not None})
+
+    def _facts(self, listed: HostedChannel, lacks_coins: bool) -> ChannelFacts | None:
+        workers = self._channels.get(listed.channel)
+        if workers is None or workers.hosted.logged is None or not self._wallet.log.leads:
+            return None
+        stuck_s, stuck_blocks = self._timeline.waited(listed.channel)
+        return replace(
+            _present(workers),
+            cause=_cause(workers, listed),
+            lacks_coins=lacks_coins,
+            forwarding=self._hints.forwarding(listed.channel),
+            stuck_s=stuck_s,
+            stuck_blocks=stuck_blocks,
+            reorganised=self._reorganised(workers.hosted),
+        )
+
+    def _reorganised(self, hosted: Hosted) -> tuple[int, int] | None:
+        view = hosted.note.view
+        # The peer's own short id is the better evidence, and shows when it has followed the reorganisation.
+        taken_height = self._hints.funding_height(hosted.id) or hosted.note.taken_height
+        if view is None or taken_height in (0, view.funding_height):
+            return None
+        return taken_height, view.funding_height
+
+
+def _present(workers: ChannelWorkers) -> ChannelFacts:
+    """Add to a channel's own facts what stops it in practice, although the host keeps trying."""
+    hosted, facts = workers.hosted, workers.hosted.facts
+    if not hosted.wallet.log.is_working:
+        return replace(facts, lacks_members=True)
+    is_failing = facts.is_connected and workers.main.trouble is not None and workers.main.failures > 1
+    return replace(facts, is_halted=facts.is_halted or is_failing or _is_unanswered(hosted))
+
+
+def _is_unanswered(hosted: Hosted) -> bool:
+    talk, channel = hosted.talk, hosted.channel
+    if talk is None or not talk.is_live or talk.stall is None or hosted.awaited:
+        return False
+    numbers, since_ms = talk.stall
+    is_same = numbers == (channel.ours[-1].number, channel.theirs[0].number)
+    return is_same and hosted.wallet.context.now_ms - since_ms >= UNANSWERED_MS
+
+
+def _cause(workers: ChannelWorkers, listed: HostedChannel) -> Refused | None:
+    hosted, trouble = workers.hosted, listed.trouble
+    if trouble is not None and trouble == hosted.note.trouble:
+        refusal = lasting_trouble(workers, listed.phase, ()) if hosted.channel.ours else None
+        trouble = None if refusal is None else shown(refusal)
+    if trouble is None or trouble.tag == Trouble.NO_COINS:
+        return shown(_UNANSWERED) if _is_unanswered(hosted) else None
+    return trouble
