@@ -45,6 +45,9 @@ __all__ = ["PaymentCommand"]
 _MOST_PLANS = 200
 """How often a command plans again because another one stored its payment first."""
 
+_LEAST_S, _PROMPT_S = 5.0, 30.0
+"""How long a payment through channels gets under the shortest wait, and if the caller has set none."""
+
 _NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
 
 
@@ -56,6 +59,7 @@ class PaymentCommand:
         unlock: returns the unlocked client. It may prompt for the passphrase, and is called once.
         confirm: asks the user to confirm the summary, and raises if they do not. None if nobody is at a terminal.
         wait_s: how long to wait for approvals and for the confirmation.
+        is_timed: a `wait_s` of 0 was chosen, and is no default, so a payment through channels gets no extra time.
         payment_id: the payment that the command is about, once that is known.
         only_follows: the user did not choose this wallet, so the command starts no on-chain payment in it.
         bill: what the command is to pay, once that is read. It decides the outcome of an error without a payment.
@@ -70,6 +74,7 @@ class PaymentCommand:
     only_follows: bool = False
     bill: Order | None = None
     has_rows: bool = False
+    is_timed: bool = False
     _is_screened: bool = False
     _was_broadcast: bool | None = None
     _is_again: bool = False
@@ -277,6 +282,16 @@ class PaymentCommand:
             started = time.monotonic()
             self.confirm()
             self._deadline += time.monotonic() - started
+
+    def unlocked(self) -> ClientSession:
+        """Return the unlocked client. The time at the passphrase's prompt is not waiting time."""
+        started, client = time.monotonic(), self.unlock()
+        self._deadline += time.monotonic() - started
+        return client
+
+    def channel_wait_s(self) -> float:
+        """Return how long the host of a channel wallet may take from now on."""
+        return max(self._deadline - time.monotonic(), _LEAST_S if self.wait_s or self.is_timed else _PROMPT_S)
 
     def note_stored(self, payment_id: bytes, *, was_paid: bool) -> None:
         """Make this the command's payment, which was stored without `instruct`."""

@@ -38,7 +38,7 @@ def on_wallet(
             yield command
             return
         moved = PaymentCommand(wallet, command.unlock, command.confirm, command.wait_s, only_follows=True)
-        moved.bill = command.bill
+        moved.bill, moved.is_timed = command.bill, command.is_timed
         with moved.reporting_outcome(key=key, needs_payment=needs_payment):
             yield moved
 

@@ -64,6 +64,7 @@ def paying(
         needs_passphrase=needs_passphrase,
         payment=payment,
     ) as command:
+        command.is_timed = True
         if key is not None:  # the error has no outcome, since the earlier client may have paid
             ledger = command.wallet.ledger
             check_not_held(ledger.client_wallets(), ledger.wallet_id)

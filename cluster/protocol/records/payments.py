@@ -253,7 +253,7 @@ class InvoicePaidRecord(Body, frozen=True):
 
 
 class InvoiceCancelledRecord(Body, frozen=True):
-    """The host said that it takes no payment of an invoice. With `lacks_history`, an earlier host may have taken one."""
+    """The host said that it takes no payment of an invoice. With `lacks_history`, an earlier one may have."""
 
     payment_hash: Bytes32
     lacks_history: bool

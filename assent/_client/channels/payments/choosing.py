@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from enum import StrEnum
 
@@ -96,10 +97,14 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
             check_unpaid(wallets, order)
     if must_use_channel and len(names) == 1:
         return names[0]
+    is_only_way = must_use_channel or not wallet.swaps.last_provider()
     able, reason = _first_able(
-        command, order, [KnownWallet.of(wallet_of(book, name)).wallet for name in names]
+        command,
+        order,
+        [KnownWallet.of(wallet_of(book, name)).wallet for name in names],
+        is_only_way=is_only_way,
     )
-    if reason is not None and (must_use_channel or not wallet.swaps.last_provider()):
+    if reason is not None and is_only_way:
         raise reason
     if reason is not None:
         wallet.progress(SwapOffered(str(reason)))
@@ -143,26 +148,29 @@ def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) ->
 
 
 def _first_able(
-    command: PaymentCommand, order: Order, wallets: list[Wallet]
+    command: PaymentCommand, order: Order, wallets: list[Wallet], *, is_only_way: bool = False
 ) -> tuple[str | None, ClusterError | None]:
     """Return the first wallet whose host can pay the invoice, or else the first one's reason."""
     reasons = list[ClusterError]()
     for wallet in wallets:
         try:
-            return _quote(command.unlock(), wallet, order).wallet, None
+            client = command.unlocked()
+            # A short wait must not send the payment a costlier way.
+            timeout_s = command.channel_wait_s() if is_only_way else math.inf
+            return _quote(client, wallet, order, timeout_s).wallet, None
         except (Refused, PeerError, NoQuorum, Misbehaviour) as error:
             reasons.append(error)
     return None, reasons[0]
 
 
-def _quote(client: ClientSession, wallet: Wallet, order: Order) -> ChannelQuote:
+def _quote(client: ClientSession, wallet: Wallet, order: Order, timeout_s: float = math.inf) -> ChannelQuote:
     from assent._client.channels.news_line import news_line
     from assent._client.channels.payments.settling import ask_quote
 
     invoice, cap_msat, payee = invoice_of(order), fee_cap_msat(order), node_text(order.outputs[0].script)
     check_not_expired(invoice)
     with news_line(client, wallet) as line:
-        quoted = ask_quote(line, invoice, cap_msat)
+        quoted = ask_quote(line, invoice, cap_msat, timeout_s)
     name = wallet.charter.name
     return ChannelQuote(
         name, payee, invoice.words, invoice.amount_msat, quoted.fee_msat, cap_msat, quoted.parts

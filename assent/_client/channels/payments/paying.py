@@ -45,8 +45,9 @@ def pay_by_channel(command: PaymentCommand, order: Order) -> PaymentResult:
     if repeated is not None:
         return settle(command, _resume(command, order, repeated))
     invoice, cap_msat, name = invoice_of(order), fee_cap_msat(order), wallet.known.wallet.charter.name
-    with news_line(command.unlock(), wallet.known.wallet) as line:
-        fee_msat, payee = ask_quote(line, invoice, cap_msat).fee_msat, node_text(order.outputs[0].script)
+    with news_line(command.unlocked(), wallet.known.wallet) as line:
+        fee_msat = ask_quote(line, invoice, cap_msat, command.channel_wait_s()).fee_msat
+        payee = node_text(order.outputs[0].script)
         wallet.progress(
             ChannelPaymentPlanned(name, payee, invoice.words, invoice.amount_msat, fee_msat, cap_msat)
         )

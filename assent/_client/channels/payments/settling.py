@@ -30,9 +30,6 @@ from taproot import Invoice
 
 __all__ = ["ask_quote", "settle"]
 
-PROMPT_S = 30.0
-"""How long a payment that waits for nobody gets, even if the caller does not want to wait."""
-
 _VERDICTS_S = 3.0
 """How long a command stays for the verdicts that say who must approve."""
 
@@ -66,9 +63,9 @@ class StillPending(Event, frozen=True):
         return f"waiting for payment {self.payment}: {self.reason}"
 
 
-def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int) -> Quote:
+def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int, timeout_s: float) -> Quote:
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
-    news = line.ask(AskQuote(invoice.text, max_fee_msat))
+    news = line.ask(AskQuote(invoice.text, max_fee_msat), timeout_s)
     if (refused := news.refused) is not None:
         raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
     if news.quote is None:
@@ -83,7 +80,7 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
 
     Raises:
         AlreadyPaid: a cancellation came too late.
-        Waiting: the time is up or the host is away, and the payment can still succeed.
+        Waiting: the time is up, or the host is away during a cancellation, and the payment can still succeed.
         ClusterError: the payment has failed.
     """
     wallet = command.wallet
@@ -100,7 +97,7 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
 
 
 def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None:
-    wallet, client = command.wallet, command.unlock()
+    wallet, client = command.wallet, command.unlocked()
     try:
         with nullcontext(quoted) if quoted else news_line(client, wallet.known.wallet) as line:
             authority = Authority.of(client, wallet.ledger.wallet_id)
@@ -118,6 +115,7 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
     """Run the driver until the wait is over. Return True if the payment has its final result."""
     since: dict[object, float] = {}
     explained: set[object] = set()
+    end_s, absence = time.monotonic() + command.channel_wait_s(), None
     while True:
         driver.step(line.take())
         state, payment = _load(command.wallet, plan)
@@ -135,7 +133,19 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
             raise _pending(command, payment, driver.obstacle)
         if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
             return False
-        line.wait(_LOOK_EVERY_S)
+        if now_s >= end_s:
+            if absence is not None or line.latest is None:
+                raise line.silence()
+            return False
+        try:
+            line.wait(min(_LOOK_EVERY_S, end_s - now_s))
+            absence = None
+        except PeerError as error:  # a host that restarts goes on with the payment
+            if plan.role is not Role.PAY:
+                raise
+            if absence is None:
+                command.wallet.progress(StillPending(payment.short_id, str(error)))
+            absence = error
 
 
 def _delay(payment: Payment) -> str:
@@ -156,7 +166,7 @@ def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool)
             v.reach == "online" and not v.decision for v in channel.verdicts
         )
         return is_late and (not is_awaited or unchanged_s >= _VERDICTS_S)
-    return is_late and unchanged_s >= PROMPT_S
+    return False
 
 
 def _pending(command: PaymentCommand, payment: Payment, cause: ClusterError) -> Waiting:
