@@ -11,7 +11,7 @@ from curve import Point
 from lightning.node_key import NodeKey
 from lightning.values import U16, U32, Bytes33, Value
 from taproot import bolt11
-from taproot.invoices import MAX_INVOICE_CHARS, NotProven, first_field, read_fields
+from taproot.invoices import MAX_INVOICE_CHARS, NotProven, first_field, lacking_feature, read_fields
 from taproot.spend import Invoice, Network
 
 FINAL_DELTA = 144
@@ -90,9 +90,7 @@ def read_payable(text: str, network: str) -> Payable:
     features = bolt11.number_of(first_field(fields, "9") or "")
     required = {bit for bit in range(0, features.bit_length(), 2) if features >> bit & 1}
     if lacking := required - {_ONION, _SECRET, _PARTS, _METADATA}:
-        raise NotProven(
-            "invoice-form", f"the invoice requires feature {min(lacking)} of BOLT 9, which Assent lacks"
-        )
+        raise lacking_feature(min(lacking))
     delta, metadata, hashed = (first_field(fields, letter) for letter in "cmh")
     return Payable(
         invoice,

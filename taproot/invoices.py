@@ -17,6 +17,8 @@ _HALF_ORDER = 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0
 _LATEST_S = 2**36
 _DEFAULT_LIFE_S = 3_600
 _FIXED_WORDS = {"p": 52, "s": 52, "h": 52, "n": 53}
+_AMP, _BLINDED, _TRAMPOLINE = "an atomic multi-path payment (AMP)", "blinded paths", "trampoline routing"
+_FEATURES = {24: _BLINDED, 30: _AMP, 54: "keysend", 56: _TRAMPOLINE, 148: _TRAMPOLINE, 262: _BLINDED}
 
 
 class NotProven(ValueError):
@@ -25,6 +27,12 @@ class NotProven(ValueError):
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
         self.why = Unproven(code, text)
+
+
+def lacking_feature(bit: int) -> NotProven:
+    """Return the refusal of an invoice that requires this feature bit."""
+    needs = f"the invoice requires {_FEATURES.get(bit, f'feature {bit} of BOLT 9')}, which Assent lacks"
+    return NotProven("invoice-form", f"{needs}; ask the payee for a plain invoice")
 
 
 def is_lightning(text: str) -> bool:
@@ -74,11 +82,13 @@ def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
             "invoice-form", "the invoice's amount is too large, or not written in its shortest form"
         )
     if first_field(decoded.fields, "s") is None and first_field(decoded.fields, "5") is not None:  # bLIP 39
-        raise NotProven("invoice-form", "blinded paths cannot be paid yet: ask for an invoice without them")
+        raise lacking_feature(262)
     try:
         fields = _checked(decoded.fields)
         payee, payment_hash = _payee(decoded, fields.get("n")), bolt11.bytes_of(fields["p"])
         words = bolt11.bytes_of(fields.get("d", "")).decode()
+    except NotProven:
+        raise
     except ValueError as error:
         reason = "its description is not UTF-8" if isinstance(error, UnicodeError) else error
         raise NotProven("invoice-form", f"the invoice is not valid: {reason}") from None
@@ -113,7 +123,7 @@ def _check_features(features: int) -> None:
     from btclib_wallet.bolt9 import unknown_even_bits, unmet_dependencies
 
     if unknown := unknown_even_bits(features):
-        raise ValueError(f"it has the unknown even feature bit {unknown[0]}")
+        raise lacking_feature(unknown[0])
     if unmet := unmet_dependencies(features):
         raise ValueError("its feature {} requires feature {}".format(*unmet[0]))
 
