@@ -58,7 +58,7 @@ def check_proposal(group: Group, state: State, proposal: Proposal) -> None:
         reason = f"we take at most {MAX_HTLCS} HTLCs at once, not {proposal.limits.max_htlcs}"
         raise Refusal(Tag.TERMS, reason)
     check_feerate(proposal.feerate, proposal.bounds)
-    _check_first_balances(proposal)
+    check_first_balances(proposal)
 
 
 def check_unused(used: Iterable[object], value: object, what: str) -> None:
@@ -128,7 +128,8 @@ def _check_limits(limits: Limits, max_delay: int, whose: str) -> None:
         raise Refusal(Tag.DELAY, f"{reason}, and the range is 1 to {max_delay:,}")
 
 
-def _check_first_balances(proposal: Proposal) -> None:
+def check_first_balances(proposal: Proposal) -> None:
+    """Raise Refusal unless the funder can pay for the first commitment, and that holds more than dust."""
     if proposal.we_fund and proposal.push_msat:
         raise Refusal(Tag.NO_PUSH, f"the channel would give the peer {proposal.push_msat:,} msat")
     kept_sats = (proposal.sats * 1000 - proposal.push_msat) // 1000

@@ -40,11 +40,23 @@ def htlcs_cost_sats(incoming: int, outgoing: int, fee_rate: int) -> int:
     return -(-weight * fee_rate // 4_000)
 
 
+def receiving_cost_sats(max_htlcs: int, fee_rate: int) -> int:
+    """Return the cost of one channel's exit, and of claiming all that its peer may add."""
+    return exit_cost_sats(max_htlcs, fee_rate) + htlcs_cost_sats(max_htlcs, 0, fee_rate)
+
+
 def channels_covered(profile: Profile | None, max_htlcs: int, coins_sats: Iterable[int]) -> int:
-    """Return for how many channels the coins can pay the exit, and the claim of all that their peers may add."""
-    fee_rate = exit_rate(profile)
-    each_sats = exit_cost_sats(max_htlcs, fee_rate) + htlcs_cost_sats(max_htlcs, 0, fee_rate)
-    return sum(nlargest(FEE_COINS, coins_sats)) // each_sats
+    """Return for how many channels the coins can pay `receiving_cost_sats`."""
+    return sum(nlargest(FEE_COINS, coins_sats)) // receiving_cost_sats(max_htlcs, exit_rate(profile))
+
+
+def missing_coin_sats(needed_sats: int, coins_sats: Iterable[int]) -> int:
+    """Return the smallest further coin that is not dust and with which the coins can pay `needed_sats`, or 0."""
+    largest = nlargest(FEE_COINS, coins_sats)
+    # Only three coins pay for an exit, so a new one takes the place of the third.
+    return (
+        0 if sum(largest) >= needed_sats else max(needed_sats - sum(largest[: FEE_COINS - 1]), _CHANGE_SATS)
+    )
 
 
 def exit_violations(
@@ -61,10 +73,11 @@ def exit_violations(
     fee_rate = exit_rate(profile)
     needed = sum(exit_cost_sats(count, fee_rate) for count in max_htlcs)
     needed += htlcs_cost_sats(incoming, outgoing, fee_rate)
-    kept = sum(nlargest(FEE_COINS, coins_sats))
-    if kept < needed:
+    largest = nlargest(FEE_COINS, coins_sats)
+    if missing := missing_coin_sats(needed, largest):
         text = (
-            f"the wallet would keep {sats(kept)} in confirmed, unused coins, and closing its channels by force at "
-            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin and let it confirm, or close a channel"
+            f"the wallet would keep {sats(sum(largest))} in confirmed, unused coins, and closing its channels by force at "
+            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin of {sats(missing)} and let it confirm, "
+            "or close a channel"
         )
         yield Violation(tags.EXIT_COIN, text)

@@ -12,10 +12,13 @@ from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.events import BookProgressed
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
-from assent.events import Progress
+from assent._client.channels.mainnet import check_dealer
+from assent._client.session import ClientSession
+from assent.events import Event, Progress
 from cluster.errors import ConfigError, Misbehaviour, PeerError, Refused, StateError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.host_requests import AskHost
+from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.requests import (
     BOOK_PIECE_BYTES,
     MAX_BOOKS,
@@ -29,7 +32,7 @@ from cluster.protocol.messages.codec import Identity
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
-from lightning.book import BookHeader
+from lightning.book import DEFAULT_BITS, BookHeader
 from lightning.book_index import locks_size, without_index
 from lightning.dealing import MAX_FILE_SIZE, Book, deal, read_header
 from lightning.values import Refusal
@@ -38,7 +41,9 @@ __all__ = [
     "check_not_lost",
     "check_room",
     "deal_book",
+    "ensure_book",
     "header_of",
+    "needs_book",
     "parse_dealing_key",
     "read_book",
     "restore_books",
@@ -49,6 +54,54 @@ _DEALING_KEY = re.compile(r"([a-z0-9]{1,20}):(0[23][0-9a-f]{64})")
 _NOT_TAKEN = "the host did not take the book"
 _MAX_SETBACKS = 3
 _QUIET_BELOW = 1 << 13
+
+
+class DealingStarted(Event, frozen=True):
+    """No usable book is ready, so this device deals one."""
+
+    def describe(self) -> str:
+        """Return what is trusted meanwhile."""
+        return "no book is ready, so this device deals one; it knows the channel's secrets until that is done"
+
+
+def needs_book(link: HostLink, status: Status, dealer: bytes) -> bool:
+    """Return True if the host has no book that the members accept. Then raise Refused unless `dealer` may deal."""
+
+    def may_deal(key: bytes) -> bool:
+        is_named = status.dealers is None or key in status.dealers
+        return is_named and not dealer_fault(link.roster, link.host().identity, key)
+
+    if any(may_deal(book.dealer) for book in status.books):
+        return False
+    check_not_lost(link, status)
+    check_dealer(link, dealer)
+    if status.dealers is None:
+        raise Refused(
+            "the host has no unused book, and too few members have said who may deal one; start or upgrade them, or "
+            "run `assent channel deal` on a dealer (channel-no-book)",
+            code="channel-refused",
+        )
+    if dealer not in status.dealers:
+        others = " or ".join(link.roster.name_of(key) for key in status.dealers if may_deal(key))
+        advice = f"run `assent channel deal` on {others}, or add" if others else "add"
+        raise Refused(
+            f"the host has no usable book, and `{link.roster.name_of(dealer)}` may not deal one; {advice} this device "
+            "to channels.dealers in the members' policies (policy-channel-dealer)",
+            code="channel-refused",
+        )
+    check_room(status, 1)
+    return True
+
+
+def ensure_book(client: ClientSession, link: HostLink, status: Status, bits: int = DEFAULT_BITS) -> Status:
+    """Deal and upload a book if `needs_book`, and return the newest status."""
+    dealer, group = client.keys.identity(), group_of(link.wallet)
+    if not needs_book(link, status, dealer.public):
+        return status
+    client.progress(DealingStarted())
+    data = deal_book(group.network, group.key, bits, dealer, client.progress)
+    upload_book(link, data, client.party.datadir, client.progress)
+    return link.ask()
 
 
 def parse_dealing_key(text: str, network: str) -> bytes:

@@ -35,10 +35,7 @@ MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
 _UNKNOWN = Refused(
     Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
 )
-_NO_COINS = (
-    "the wallet's confirmed coins could not pay for claiming this payment on chain; send the channel wallet "
-    "another coin and let it confirm (it needs about 170_000sat at the default exit_rate)"
-)
+_NO_COINS = "the wallet's confirmed coins could not pay for claiming this payment on chain"
 
 
 class Issued(Value, frozen=True):
@@ -196,7 +193,7 @@ class Invoices:
                 Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
             )
         if not capacity.is_small(lock.msat) and wallet.members.channels_covered() == 0:
-            raise Refusal(Trouble.NO_COINS, _NO_COINS)
+            raise Refusal(Trouble.NO_COINS, f"{_NO_COINS}; {wallet.members.coins_advice(1)}")
         self._use_allowance(client)
         check_invoice_lock(wallet.group.key, lock)
         key, secret = wallet.context.key, wallet.context.turn.random()

@@ -9,16 +9,21 @@ from statistics import median_low
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.reports import Report, Wishes
+from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
 from cluster.protocol.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
-from lightning.values import Refusal
+from lightning.values import MAX_HTLCS, Refusal
 from lightning.views import ChannelView
+from policy.judging.exit_coins import exit_rate, missing_coin_sats, receiving_cost_sats
+from policy.profile.wording import sats
 
 ASLEEP_AFTER_MS = 15_000
+
+_MAX_RATE_KVB = 2**32
+"""Keeps the sums that follow from a reported rate within the bounds of a status."""
 
 
 class Members:
@@ -139,6 +144,39 @@ class Members:
         known, t = sorted(count for count in counts if count is not None), self._group.t
         return known[-t] if len(known) >= t else None
 
+    def exit_rate(self) -> int:
+        """Return the fee rate for exits that satisfies w members, in sat per 1,000 vB, or else the default."""
+        rates, w = sorted(map(_exit_rate_of, self.reports().values())), self._group.w
+        return rates[w - 1] if len(rates) >= w else exit_rate(None)
+
+    def missing_sats(self, channels: int) -> int | None:
+        """Return the coin with which t members would cover this many channels, or None if fewer name their coins."""
+        missing = sorted(
+            missing_coin_sats(
+                channels * receiving_cost_sats(MAX_HTLCS, _exit_rate_of(report)), report.exit_coins
+            )
+            for report in self.reports().values()
+            if report.exit_rate and report.channels_covered is not None
+        )
+        return missing[self._group.t - 1] if len(missing) >= self._group.t else None
+
+    def coins_advice(self, channels: int) -> str:
+        """Return what to send the wallet, so that it can be paid in this many channels at once."""
+        if missing_sats := self.missing_sats(channels):
+            return f"send the channel wallet {sats(missing_sats)} more in one payment, and let it confirm"
+        whole = sats(channels * receiving_cost_sats(MAX_HTLCS, exit_rate(None)))
+        return f"send the channel wallet another coin, and let it confirm ({whole} suffices at the default exit_rate)"
+
+    def dealers(self) -> tuple[bytes, ...] | None:
+        """Return the dealers that w members accept, or None if that depends on members who have not said."""
+        named = [set(report.dealers) for report in self.reports().values() if report.dealers is not None]
+        if len(named) < max(
+            self._group.w, sum(report.wishes is not None for report in self.reports().values())
+        ):
+            return None
+        counts = Counter(dealer for dealers in named for dealer in dealers)
+        return tuple(sorted(key for key, count in counts.items() if count >= self._group.w))[:MAX_DEALERS]
+
     def change_index(self) -> int:
         """Return the index of the wallet's next change address."""
         return self._middle(report.change_index for report in self.reports().values())
@@ -192,3 +230,7 @@ class Members:
         if len(values) > 2 * f:
             return median_low(values)
         return next((value for value, count in Counter(values).most_common(1) if count > f), 0)
+
+
+def _exit_rate_of(report: Report) -> int:
+    return min(report.exit_rate, _MAX_RATE_KVB) or exit_rate(None)

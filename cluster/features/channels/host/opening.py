@@ -14,8 +14,10 @@ from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.keys import basepoints, closing_script
 from lightning.log.sessions import verification_nonce
+from lightning.log.state import Proposal
 from lightning.log.steps import Fund, Sign
 from lightning.log.tags import Tag
+from lightning.terms import Basepoints
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 from lightning.wire.features import CHANNEL_TYPE, chain_hash
@@ -33,7 +35,7 @@ def open_channel(hosted: Hosted) -> Job[None]:
     """Take a requested channel from wherever it stands to its first commitments, or store why that failed."""
     try:
         if hosted.logged is None:
-            yield from _connect(hosted)
+            yield from connect(hosted)
             yield from _enter(hosted)
         elif hosted.channel.terms is not None or _opening(hosted).is_accepted:
             raise negotiation.interrupted("the host restarted")
@@ -77,7 +79,7 @@ def _opening(hosted: Hosted) -> Opening:
     return opening
 
 
-def _connect(hosted: Hosted) -> Job[Connection]:
+def connect(hosted: Hosted) -> Job[Connection]:
     """Return a connection to a peer that has our kind of channel, while enough members answer."""
     wallet, note = hosted.wallet, hosted.note
     wait = wallet.context.wait
@@ -127,7 +129,7 @@ def _enter(hosted: Hosted) -> Job[None]:
 def _negotiate(hosted: Hosted) -> Job[None]:
     """Agree on the channel with the peer. Until it has accepted, a new connection can start again."""
     for tries_left in reversed(range(_TRIES)):
-        connection = yield from _connect(hosted)
+        connection = yield from connect(hosted)
         nonces = yield from negotiation.first_nonces(hosted)
         talk = connection.talk(hosted.wallet.context.turn.random())
         try:
@@ -142,17 +144,25 @@ def _negotiate(hosted: Hosted) -> Job[None]:
 
 def _offer(hosted: Hosted, talk: Talk, nonces: SignerNonces) -> Job[wire.AcceptChannel]:
     group, channel = hosted.wallet.group, hosted.channel
-    proposal, limits = channel.proposal, channel.proposal.limits
-    funding, revocation, payment, delayed, htlc = astuple(basepoints(group, proposal.index))
+    keys, nonce = basepoints(group, channel.proposal.index), verification_nonce(group, channel, nonces.sums)
+    return exchange_terms(hosted, talk, channel.proposal, keys, hosted.book().point(0), nonce)
+
+
+def exchange_terms(
+    hosted: Hosted, talk: Talk, proposal: Proposal, keys: Basepoints, first_point: bytes, nonce: bytes
+) -> Job[wire.AcceptChannel]:
+    """Offer the peer a channel, and return its answer. Raise Refusal if either side declines."""
+    group, limits = hosted.wallet.group, proposal.limits
+    funding, revocation, payment, delayed, htlc = astuple(keys)
     offer = wire.OpenChannel(
         *(chain_hash(group.network), talk.channel_id),
         *(proposal.sats, proposal.push_msat),
         *(limits.dust_sats, limits.in_flight_msat, limits.reserve_sats, limits.htlc_min_msat),
         *(proposal.feerate, limits.delay, limits.max_htlcs),
-        *(funding, revocation, payment, delayed, htlc, hosted.book().point(0)),
+        *(funding, revocation, payment, delayed, htlc, first_point),
         upfront_script=closing_script(group, proposal.closing_index),
         channel_type=CHANNEL_TYPE,
-        nonce=verification_nonce(group, channel, nonces.sums),
+        nonce=nonce,
     )
     talk.send(offer)
     accepted = yield from negotiation.expect(hosted, wire.AcceptChannel, talk)

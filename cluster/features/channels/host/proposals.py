@@ -6,6 +6,7 @@ from itertools import count
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.orders import AskVerdict, Judged
@@ -61,7 +62,22 @@ def propose(
     hosted: Hosted, book: BookHeader, closing_index: int, *, push_msat: int = 0, feerate: int | None = None
 ) -> Proposal:
     """Return a proposal that the validator accepts. `feerate` is the peer's, if it funds."""
-    wallet, note = hosted.wallet, hosted.note
+    wallet = hosted.wallet
+    proposal = draft(wallet, hosted.note, book, closing_index, push_msat=push_msat, feerate=feerate)
+    check_proposal(wallet.group, wallet.records.state, proposal)
+    return proposal
+
+
+def draft(
+    wallet: WalletParts,
+    note: Note,
+    book: BookHeader,
+    closing_index: int,
+    *,
+    push_msat: int = 0,
+    feerate: int | None = None,
+) -> Proposal:
+    """Return the proposal for a channel, without validating it."""
     state, wishes = wallet.records.state, wishes_of(wallet)
     taken = {*state.used_indexes, *(proposal.index for proposal in wallet.reserved())}
     index = next(index for index in count() if index not in taken)
@@ -79,8 +95,8 @@ def propose(
         max_htlcs=MAX_HTLCS,
     )
     after_returns = (first_last_height(wallet.group, state, member) for member in range(wallet.group.n))
-    proposal = Proposal(
-        channel=hosted.id,
+    return Proposal(
+        channel=note.channel,
         peer=note.peer,
         we_fund=note.we_fund,
         sats=note.sats,
@@ -94,8 +110,6 @@ def propose(
         birth_height=wallet.members.tip(),
         last_height=max(state.height + _ENTRIES_TO_ENTER, *after_returns),
     )
-    check_proposal(wallet.group, state, proposal)
-    return proposal
 
 
 def enter(wallet: WalletParts, proposal: Proposal, request: SignedMessage | None) -> Job[None]:

@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.requests import (
     FundChannel,
     OpenChannel,
     Phase,
+    TryChannel,
 )
 from cluster.protocol.messages.codec import Message
 from lightning.book import check_header
@@ -57,19 +58,24 @@ def add_piece(wallet: WalletParts, piece: BookPiece) -> int:
     return books.add_piece(group, piece.header, piece.offset, piece.data)
 
 
+def check_may_open(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None:
+    """Raise Refusal if a channel plainly cannot be opened, whatever the books."""
+    check_host(wallet)
+    _check_peer(wallet, asked)
+    if sum(not note.ended for note in wallet.records.notes.values()) >= MAX_CHANNELS:
+        raise Refusal(
+            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one"
+        )
+    if wallet.context.is_settled and len(wallet.members.awake()) < wallet.group.w:
+        raise wallet.log.obstacle()
+
+
 def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> None:
     """Store a request for a channel, unless it plainly cannot succeed."""
     records, context, channel_id = wallet.records, wallet.context, message.header.request_id
     if channel_id in records.notes or channel_id in records.state.used_ids:
         return
-    check_host(wallet)
-    _check_peer(wallet, asked)
-    if sum(not note.ended for note in records.notes.values()) >= MAX_CHANNELS:
-        raise Refusal(
-            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one"
-        )
-    if context.is_settled and len(wallet.members.awake()) < wallet.group.w:
-        raise wallet.log.obstacle()
+    check_may_open(wallet, asked)
     proposals.free_books(wallet)
     request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)
     address = _address_in_use(wallet, asked.peer) or asked.address
@@ -128,7 +134,7 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
         hosted.amend(closing=request, close_requests=requests, trouble=None)
 
 
-def _check_peer(wallet: WalletParts, asked: OpenChannel) -> None:
+def _check_peer(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None:
     try:
         check_point(asked.peer, Tag.TERMS)
     except Refusal:

@@ -55,6 +55,10 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         listens=context.listens,
         tip=members.tip(),
         feerate=members.feerate(),
+        exit_rate=members.exit_rate(),
+        missing_sats=members.missing_sats(sum(it.stage is Stage.FUNDED for it in records.state.channels))
+        or 0,
+        dealers=members.dealers(),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
         books=tuple(wallet.unused_books()[:MAX_BOOKS]),

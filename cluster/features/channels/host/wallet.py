@@ -34,6 +34,7 @@ from cluster.features.channels.host.returning import Returns
 from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.succession import Succession
+from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
@@ -48,6 +49,7 @@ from cluster.features.channels.protocol.requests import (
     Query,
     Request,
     Status,
+    TryChannel,
 )
 from cluster.protocol.messages.codec import Message
 from frost.keys import ThresholdKey
@@ -85,6 +87,7 @@ class HostedWallet:
         self._tidied_height = -1
         self._returns, self._reminders = Returns(self.parts), Reminders(self.parts)
         self.addresses = AddressRelay(group.wallet_id, context)
+        self._trials = Trials(self.parts)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
         self.accounts = Accounts(self.parts, self._channels, self.money.hints)
@@ -114,7 +117,10 @@ class HostedWallet:
             if workers.hosted.needs_peer:
                 note = workers.hosted.note
                 addresses[note.peer] = note.address or addresses.get(note.peer, "")
-        return addresses
+        trying = self._trials.peers().items()
+        return addresses | {
+            peer: at for peer, at in trying if not (peer in addresses and self.parts.peers.connection(peer))
+        }
 
     @property
     def lost_peers(self) -> dict[bytes, str]:
@@ -160,6 +166,9 @@ class HostedWallet:
         try:
             if isinstance(request.asks, BookPiece):
                 book_bytes = requests.add_piece(self.parts, request.asks)
+            elif isinstance(request.asks, TryChannel):
+                self._recovery.check_not_lost()
+                self._trials.ask(request.asks, message)
             elif isinstance(request.asks, OpenChannel):
                 self._recovery.check_not_lost()
                 requests.open_channel(self.parts, request.asks, message)
@@ -216,7 +225,7 @@ class HostedWallet:
             yield from workers.all
         yield from (self.handover.worker, self._aliases.worker)
         yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
-        yield self.parts.log.worker
+        yield from (self._trials.worker, self.parts.log.worker)
         yield self._relay.worker
 
     def _carry_out(self, asked: FundChannel | CancelChannel | CloseChannel, message: Message) -> None:

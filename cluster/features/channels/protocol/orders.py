@@ -104,6 +104,13 @@ class AskVerdict(Value, frozen=True, tag="ask-verdict"):
     request: SignedMessage | None = None
 
 
+class TryProposal(Value, frozen=True, tag="try-proposal"):
+    """Asks whether the policy allows the client's `TryChannel`. Answered by `Done`, which approves nothing."""
+
+    proposal: Proposal
+    request: SignedMessage
+
+
 class AskAbandon(Value, frozen=True, tag="ask-abandon"):
     """Asks a member to promise that it has not signed our funding transaction and never will. Answered by `Judged`."""
 
@@ -257,6 +264,7 @@ Order = (
     | Propose
     | Certified
     | AskVerdict
+    | TryProposal
     | AskAbandon
     | AskExitNonce
     | Draft

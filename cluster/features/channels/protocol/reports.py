@@ -7,13 +7,18 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
+from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
-from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Text, Value
-from lightning.views import ChannelView, Claim
+from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Sats, Text, Value
+from lightning.views import MAX_FEE_COINS, ChannelView, Claim
 
 LOST_RECORDS = "this node may have lost records"
 """How the `trouble` in the report of such a member begins."""
+
+MAX_DEALERS = 16
+Dealers = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_DEALERS)]
+"""The identity keys of the devices that may deal books."""
 
 
 class Wishes(Value, frozen=True):
@@ -51,6 +56,11 @@ class Report(Value, frozen=True):
     """The mark of its `Hosting`, for which a coordinator asks when this changes."""
     back: Back | None = None
     """The step that it waits for, after it may have lost records."""
+    exit_rate: Annotated[U63, SINCE_14] = 0
+    """Its policy's fee rate for exits, in sat per 1,000 vB."""
+    exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()
+    """The largest coins that can pay for an exit."""
+    dealers: Annotated[Dealers | None, SINCE_14] = None
 
 
 class Replies(Value, frozen=True):

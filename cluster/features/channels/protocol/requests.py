@@ -11,6 +11,7 @@ from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.reports import Dealers
 from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.book import BookHeader
 from lightning.log.state import State
@@ -71,6 +72,24 @@ class OpenChannel(Value, frozen=True, tag="open"):
     closing_index: Annotated[int, Meta(ge=0, lt=2**31)]
 
 
+TRIAL_RUNS = "channel-trial-runs"
+
+
+class TryChannel(Value, frozen=True, tag="try"):
+    """Asks whether `OpenChannel` would succeed, given the coins. It is refused with `TRIAL_RUNS` until that is known.
+
+    With `deals`, the client would deal the book. With `offers`, the peer gets an offer that is then withdrawn.
+    Members must have seen the block at `height`.
+    """
+
+    peer: Bytes33
+    address: Annotated[str, Meta(max_length=262)]
+    sats: Sats
+    deals: bool = False
+    offers: bool = True
+    height: U32 = 0
+
+
 class FundChannel(Value, frozen=True, tag="fund"):
     """The unsigned funding transaction of a channel in the phase `NEEDS_FUNDING`."""
 
@@ -95,7 +114,7 @@ class CloseChannel(Value, frozen=True, tag="close"):
 class Request(Value, frozen=True):
     """The payload of `Kind.CHANNEL_REQUEST`."""
 
-    asks: Query | BookPiece | OpenChannel | FundChannel | CancelChannel | CloseChannel | HostAsks
+    asks: Query | BookPiece | OpenChannel | TryChannel | FundChannel | CancelChannel | CloseChannel | HostAsks
 
 
 class Phase(StrEnum):
@@ -151,3 +170,9 @@ class Status(Value, frozen=True):
     book_bytes: U63 = 0
     addresses: SignedAddresses = ()
     refused: Refused | None = None
+    exit_rate: Annotated[U63, SINCE_14] = 0
+    """The members' fee rate for exits, in sat per 1,000 vB. A host that sends it also takes `TryChannel`."""
+    missing_sats: Annotated[U63, SINCE_14] = 0
+    """The coin that the wallet lacks for being paid in all its funded channels, if that is known."""
+    dealers: Annotated[Dealers | None, SINCE_14] = None
+    """Whose books enough members accept, if they have said so."""

@@ -100,6 +100,8 @@ def _channel_of(order: Order) -> bytes:
             return b""
         case hosts.ShowHost() | hosts.KeepNotes() | hosts.KeepAliases() | hosts.AskIdentity():
             return b""
+        case orders.TryProposal():
+            return b""
         case orders.AskVerdict():
             return order.proposal.channel
         case orders.ShowRevocation():

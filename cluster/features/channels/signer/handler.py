@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from functools import partial
 
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.reports import Replies, Report
+from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.signer.addresses import AddressHandler
 from cluster.features.channels.signer.backups import backup_items
 from cluster.features.channels.signer.batches import answer_batch, refuse_stranger
@@ -22,6 +23,7 @@ from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Identity, Message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.tails import TAIL_REVISION
 from cluster.protocol.records.channels import ChannelAddressRecord
 from cluster.protocol.records.clocks import ClockRecord
 from cluster.protocol.records.log import Body
@@ -37,7 +39,6 @@ from cluster.signer.node.vault import Vault
 from cluster.signer.peers.heads import HeadHandler
 from lightning.bolt3.tx import Tx
 from lightning.duties import our_commitment
-from lightning.values import encode
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
 
@@ -59,7 +60,9 @@ class ChannelHandler:
         signing: SigningHandler,
         readers: Collection[bytes],
         records: RecordLog,
+        is_current: Callable[[bytes], bool],
     ) -> None:
+        self._is_current = is_current
         self._roster, self._identity = roster, identity
         self._secrets = ChannelSecrets.of(vault)
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
@@ -189,6 +192,7 @@ class ChannelHandler:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
-                body = ChannelPayload(encode(Replies(report=report)))
+                revision = TAIL_REVISION if self._is_current(coordinator) else 0
+                body = ChannelPayload(encode_for(Replies(report=report), revision))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

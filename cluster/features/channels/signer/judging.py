@@ -8,9 +8,17 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.host_requests import NameHost
-from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, AskAbandon, AskVerdict, Judged
+from cluster.features.channels.protocol.orders import (
+    BEHIND,
+    NOT_READY,
+    AskAbandon,
+    AskVerdict,
+    Done,
+    Judged,
+    TryProposal,
+)
 from cluster.features.channels.protocol.reports import Wishes
-from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request
+from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request, TryChannel
 from cluster.features.channels.signer.decisions import Abandoned, Approved, Decisions, one_for_each_book
 from cluster.features.channels.signer.funding_gate import FundingGate, Views
 from cluster.features.channels.signer.membership import Membership
@@ -48,7 +56,9 @@ MAX_BIRTH_BLOCKS = 1_008
 MAX_VERDICTS_AN_HOUR = 64
 """Each verdict is stored, so a hostile host must not get them without limit."""
 
-_Asks = TypeVar("_Asks", OpenChannel, CloseChannel, NameHost)
+_NO_CHAIN = "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
+
+_Asks = TypeVar("_Asks", OpenChannel, TryChannel, CloseChannel, NameHost)
 
 
 class Judging:
@@ -74,9 +84,14 @@ class Judging:
         return self._judge.profiles.profile_for(self._membership.wallet_id)
 
     @property
+    def exit_rate_kvb(self) -> int:
+        """The policy's fee rate for exits, in sat per 1,000 vB."""
+        return exit_rate(self._profile)
+
+    @property
     def exit_feerate(self) -> int:
         """The policy's fee rate for exits, in sat per 1,000 weight."""
-        return exit_rate(self._profile) // 4
+        return self.exit_rate_kvb // 4
 
     @property
     def oracle_rule(self) -> OracleRule | None:
@@ -96,7 +111,29 @@ class Judging:
         peers_may_open = all(rule.accept is not None for rule in rules)
         return Wishes(max(rule.peer_delay for rule in rules), bounds, peers_may_open)
 
+    def dealers(self) -> tuple[bytes, ...] | None:
+        """Return the identity keys of the policy's dealers, or None if it allows no channels."""
+        if self._profile is None or not (rules := self._profile.channel_rules):
+            return None
+        names = set.intersection(*({name for name, _ in rule.dealers} for rule in rules))
+        keys = (entry.identity for entry in self._membership.roster.everyone if entry.name in names)
+        return tuple(
+            key for key in keys if not self._judge.suspensions.fault(key, self._membership.wallet_id)
+        )
+
     # Opening.
+
+    def try_proposal(self, order: TryProposal, turn: Turn, check: Callable[[Proposal], None]) -> Done:
+        """Raise what `ask_verdict` would raise although the wallet had the book and the coins. Nothing is stored."""
+        (client, asks), proposal = self.read_request(order.request, TryChannel, turn), order.proposal
+        if (asks.peer, asks.sats, True) != (proposal.peer, proposal.sats, proposal.we_fund):
+            raise Refusal(tags.REQUEST, "the host proposes another channel than the client asked for")
+        standing = self._standing(proposal, self._judge.budget_time(turn.now))
+        _refuse(opening_violations(self._profile, self._opening(proposal, client), standing))
+        check(proposal)
+        if self.gate.on_chain is None or self.gate.tip < asks.height:
+            raise Refusal(NOT_READY, _NO_CHAIN)
+        return Done()
 
     def ask_verdict(self, order: AskVerdict, turn: Turn, check: Callable[[Proposal], None]) -> Judged:
         """Approve a proposal, or raise Refusal, as `check` may. A verdict is stored, and counts at once."""
@@ -213,8 +250,7 @@ class Judging:
         """Raise Refusal unless this member can watch the channel from its start, and the wallet can pay its exit."""
         wallet, tip = self.gate.on_chain, self.gate.tip
         if wallet is None or proposal.birth_height > tip + 1:
-            text = "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
-            raise Refusal(NOT_READY, text)
+            raise Refusal(NOT_READY, _NO_CHAIN)
         if proposal.birth_height < tip - MAX_BIRTH_BLOCKS:
             raise Refusal(
                 tags.TERMS, f"the channel claims to begin at block {proposal.birth_height:_} of {tip:_}"

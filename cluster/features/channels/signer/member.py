@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
+from heapq import nlargest
 from typing import TYPE_CHECKING
 
 from cluster.features.channels.protocol import hosts, orders
@@ -43,6 +44,7 @@ from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
 from lightning.log.steps import Entry, Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, Refusal
+from policy.judging.exit_coins import FEE_COINS
 
 if TYPE_CHECKING:
     from cluster.features.channels.signer.shared_chain import SharedChain
@@ -177,6 +179,9 @@ class Member:
             hosting=self.hosts.account()[1],
             channels_covered=self.judging.gate.channels_covered(),
             back=self.coming_back.request(),
+            exit_rate=self.judging.exit_rate_kvb,
+            exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
+            dealers=self.judging.dealers(),
         )
 
     def _outdated_warnings(self) -> Iterator[str]:
@@ -216,8 +221,10 @@ class Member:
 
     def _obey_host(self, host: bytes, order: Order, turn: Turn) -> Reply:
         match order:
-            case orders.AskVerdict():
+            case orders.AskVerdict() | orders.TryProposal():
                 check = partial(self._mainnet.check, host=host, oracles=self.judging.oracle_rule)
+                if isinstance(order, orders.TryProposal):
+                    return self.judging.try_proposal(order, turn, check)
                 return self.judging.ask_verdict(order, turn, check)
             case orders.AskAbandon():
                 return self.judging.ask_abandon(order, turn)

@@ -1,0 +1,114 @@
+"""Works out which coins a funding must leave for forced closes, and what the wallet lacks for that."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+from typing import NamedTuple
+
+from cluster.features.channels.protocol.requests import Status
+from lightning.values import MAX_HTLCS
+from policy.judging.exit_coins import (
+    FEE_COINS,
+    exit_cost_sats,
+    exit_rate,
+    missing_coin_sats,
+    receiving_cost_sats,
+)
+from taproot import MAX_INPUTS, Coin
+from taproot.build import DUST_SATS
+
+__all__ = ["Choice", "Reserve", "exit_rate_of", "reserve_sats"]
+
+_TRIED_COINS = 12
+
+
+def exit_rate_of(status: Status) -> int:
+    """Return the members' fee rate for exits by the host's unverified account, or the default if it names none."""
+    return status.exit_rate or exit_rate(None)
+
+
+def reserve_sats(status: Status, channels: int) -> int:
+    """Return what the wallet must keep to close this many channels by force while they are being paid."""
+    return channels * receiving_cost_sats(MAX_HTLCS, exit_rate_of(status))
+
+
+class Choice(NamedTuple):
+    """The inputs of a funding, which also needs a new coin of `missing_sats` unless that is 0."""
+
+    missing_sats: int
+    fee_sats: int
+    inputs: tuple[Coin, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Reserve:
+    """What a further funding must leave, at the exit rate `rate_kvb`.
+
+    `mined` channels can exit now. `coming_sats` has the change of each of our fundings that is not mined yet.
+    """
+
+    rate_kvb: int
+    mined: int = 0
+    coming_sats: tuple[int, ...] = ()
+
+    @property
+    def channels(self) -> int:
+        """The number of channels, with the new one."""
+        return self.mined + len(self.coming_sats) + 1
+
+    @property
+    def meanwhile_sats(self) -> int:
+        """What must stay in other coins until the funding is mined."""
+        return self.mined * exit_cost_sats(MAX_HTLCS, self.rate_kvb)
+
+    @property
+    def closing_sats(self) -> int:
+        """What the members demand for the forced closes of all channels."""
+        return self.channels * exit_cost_sats(MAX_HTLCS, self.rate_kvb)
+
+    @property
+    def receiving_sats(self) -> int:
+        """What all channels need to be paid as well."""
+        return self.channels * receiving_cost_sats(MAX_HTLCS, self.rate_kvb)
+
+    def allows(self, left_sats: Sequence[int], change_sats: int) -> bool:
+        """Return True if a funding that leaves these coins and this change keeps every forced close affordable."""
+        return not missing_coin_sats(self.meanwhile_sats, left_sats) and not missing_coin_sats(
+            self.closing_sats, [*left_sats, *self.coming_sats, change_sats]
+        )
+
+    def lacks_sats(self, left_sats: Sequence[int], change_sats: int) -> int:
+        """Return the coin that the wallet lacks for being paid after such a funding, or 0."""
+        return missing_coin_sats(self.receiving_sats, [*left_sats, *self.coming_sats, change_sats])
+
+    def choose(
+        self, amount_sats: int, coins: Sequence[Coin], others_sats: Sequence[int], fee: Callable[[int], int]
+    ) -> Choice | None:
+        """Return the funding that lacks least for `receiving_sats`, or None if no coins cover `meanwhile_sats`.
+
+        `others_sats` can pay for an exit but not for the funding. `fee` takes the number of inputs.
+        """
+        coins = sorted(coins, key=lambda coin: -coin.amount_sats)[: MAX_INPUTS - 1]
+        choices = []
+        for kept in _subsets(coins[:_TRIED_COINS]):
+            left_sats = [*others_sats, *(coin.amount_sats for coin in kept)]
+            if not missing_coin_sats(self.meanwhile_sats, left_sats):
+                change_sats = missing_coin_sats(self.receiving_sats, [*left_sats, *self.coming_sats])
+                spendable = [coin for coin in coins if coin not in kept]
+                choices.append(_gather(amount_sats + max(change_sats, DUST_SATS), spendable, fee))
+        return min(choices, key=lambda choice: (choice.missing_sats, choice.fee_sats), default=None)
+
+
+def _subsets(coins: Sequence[Coin]) -> Iterator[tuple[Coin, ...]]:
+    return (kept for count in range(FEE_COINS + 1) for kept in combinations(coins, count))
+
+
+def _gather(wanted_sats: int, coins: Sequence[Coin], fee: Callable[[int], int]) -> Choice:
+    for count, coin in enumerate(coins, 1):
+        wanted_sats -= coin.amount_sats
+        if wanted_sats + fee(count) <= 0:
+            return Choice(0, fee(count), tuple(coins[:count]))
+    fee_sats = fee(len(coins) + 1)
+    return Choice(max(wanted_sats + fee_sats, DUST_SATS), fee_sats, tuple(coins))
