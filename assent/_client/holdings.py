@@ -5,6 +5,8 @@ from __future__ import annotations
 from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
+from assent._client.books.channel_rows import ChannelRows
+from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.labels import transaction_labels
 from assent._client.payment_state.model import Payment
@@ -17,10 +19,12 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import script_to_address
 
 __all__ = [
     "Balance",
+    "ChannelChange",
     "Freshness",
     "History",
     "HistoryEntry",
@@ -62,6 +66,7 @@ class Balance(Struct, frozen=True):
         unconfirmed_sats: coins that need a confirmation before they can be spent.
         frozen_sats: coins that the user has frozen, or that the nodes are known to refuse.
         in_swaps_sats: sent for Lightning invoices that are neither paid nor refunded, confirmed or not.
+        in_channels: what is ours in the wallet's channels, besides the coins; None if no channel is known.
     """
 
     wallet: str
@@ -72,6 +77,7 @@ class Balance(Struct, frozen=True):
     unconfirmed_sats: int
     frozen_sats: int
     in_swaps_sats: int
+    in_channels: ChannelFunds | None = None
 
 
 class Utxo(Struct, frozen=True):
@@ -96,6 +102,7 @@ class HistoryEntry(Struct, frozen=True):
 
     `reverted` marks a deposit that a reorg took back. `payment` is the id of an outgoing transaction's payment.
     It pays `paid_sats` to this many `payees`, of which `payee` names the first: by its name, or else its address.
+    `channel_kind` is `channel-open`, `channel-close` or `channel-fee` for a transaction of a channel, and else "".
     """
 
     txid: str
@@ -110,6 +117,7 @@ class HistoryEntry(Struct, frozen=True):
     payees: int = 0
     paid_sats: int = 0
     note: str = ""
+    channel_kind: str = ""
 
     def paying(self, kind: str, first: OutputInfo | None, count: int, note: str) -> HistoryEntry:
         """Return the entry with the facts of its payment, which has `count` payees, from `first` on."""
@@ -127,6 +135,15 @@ class UnfinishedPayment(Struct, frozen=True):
     state: str
 
 
+class ChannelChange(Struct, frozen=True):
+    """A change by `msat` of what is ours in channels, other than a payment or a transaction. `kind` is the export's."""
+
+    time: int
+    kind: str
+    msat: int
+    channel: str
+
+
 class History(Struct, frozen=True):
     """A wallet's transactions (`entries`, oldest first) and its unfinished payments.
 
@@ -140,6 +157,7 @@ class History(Struct, frozen=True):
     """The payee and amount of each unfinished payment, by txid."""
     lightning: tuple[LightningEntry, ...] = ()
     """What came and went through the wallet's channels, oldest first."""
+    channel_changes: tuple[ChannelChange, ...] = ()
 
 
 def freshness(wallet: SyncedWallet) -> Freshness:
@@ -159,6 +177,7 @@ def balance(wallet: SyncedWallet) -> Balance:
     state = wallet.ledger.state()
     with wallet.book.reading():
         coins, totals = classify(wallet, state), wallet.book.totals()
+        in_channels = channel_funds(wallet.ledger)
     return Balance(
         wallet.known.wallet.charter.name,
         *totals,
@@ -167,6 +186,7 @@ def balance(wallet: SyncedWallet) -> Balance:
         unconfirmed_sats=coins.total_sats(Use.UNCONFIRMED),
         frozen_sats=coins.total_sats(Use.FROZEN) + coins.refused_sats,
         in_swaps_sats=wallet.swaps.locked_sats() + unconfirmed_lockup_sats(wallet.book, wallet.swaps),
+        in_channels=in_channels,
     )
 
 
@@ -233,13 +253,28 @@ def history(wallet: SyncedWallet) -> History:
         newest = (state.wanted(payment) or payment.attempts)[-1]
         if not newest.has_evidence:
             unsent[UnfinishedPayment(shown_txid(newest.txid), "signed" if newest.raw else "asked")] = payment
-    return History(
+    result = History(
         entries,
         tuple(unsent),
         frozenset(entry.txid for entry in unsent if entry.state == "signed"),
         {entry.txid: summarise(payment, wallet.book.wallet.network) for entry, payment in unsent.items()},
-        lightning_history(wallet.ledger),
     )
+    return _with_channels(wallet, result) if is_channel_wallet(wallet.known.wallet.charter) else result
+
+
+def _with_channels(wallet: SyncedWallet, result: History) -> History:
+    with wallet.book.reading():
+        channels, lightning = ChannelRows(wallet.ledger), lightning_history(wallet.ledger)
+        rows = channels.changes() + channels.unexplained(lightning)
+    kinds = {shown_txid(txid): transfer.kind.value for txid, transfer in channels.transfers.items()}
+    entries = (
+        replace(entry, channel_kind=kinds[entry.txid], payee="", payees=0, paid_sats=0)
+        if entry.txid in kinds
+        else entry
+        for entry in result.entries
+    )
+    changes = (ChannelChange(row.time_s or 0, row.kind, row.channel_change_msat, row.channel) for row in rows)
+    return replace(result, entries=tuple(entries), lightning=lightning, channel_changes=tuple(changes))
 
 
 def _with_payment(wallet: SyncedWallet, body: bytes | None, entry: HistoryEntry) -> HistoryEntry:

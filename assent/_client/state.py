@@ -9,6 +9,7 @@ from functools import partial
 
 from assent._client.backend.advice import explain_fault
 from assent._client.backend.sync_progress import SyncProgress
+from assent._client.payment_state.channel_accounts import revert_removed_closes
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
@@ -31,6 +32,7 @@ from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.io.walletdb.sync import follow
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.lanes import Lane
 from cluster.protocol.wallets.wallet import Wallet
 from taproot.choose import Draft
@@ -111,6 +113,8 @@ class SyncedWallet:
             self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
             self.trouble, self.ledger.tip = "", self.tip.height
             self.ledger.store_synced(self.tip.time_s)
+            if is_channel_wallet(self.known.wallet.charter):
+                revert_removed_closes(self.book)
         except ChainFault as fault:
             self.disconnect()
             self.trouble = self.explain(fault)

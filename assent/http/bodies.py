@@ -221,7 +221,7 @@ class WalletList(Struct, frozen=True):
     wallets: tuple[WalletEntry, ...]
 
 
-class BalanceReply(Balance, frozen=True):
+class BalanceReply(Balance, frozen=True, kw_only=True):
     """A balance, and the block that it is from."""
 
     height: int

@@ -9,6 +9,7 @@ from msgspec import convert
 from msgspec.structs import replace
 
 from assent._client import holdings
+from assent._client.books.channel_rows import TITLES
 from assent._client.holdings import History, HistoryEntry
 from assent._client.lightning.offers import lockup_notes
 from assent._client.payment_state.labels import payment_title
@@ -130,6 +131,8 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
 
     def label(entry: HistoryEntry) -> str:
         text = notes.get(entry.txid, entry.label) or _address_label(wallet, entry)
+        if entry.channel_kind:
+            return ": ".join(filter(None, (TITLES[entry.channel_kind].capitalize(), text)))
         if text or entry.payment is None or limit > MAX_HISTORY:
             return text
         title = payment_title(wallet.ledger, bytes.fromhex(entry.payment))

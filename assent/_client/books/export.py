@@ -37,7 +37,7 @@ COLUMNS = (
     *("balance", "kind", "confirmations", "unpaid_sats"),
 )
 
-CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage")
+CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage", "channel_balance_msat", "channel")
 """The further columns of a channel wallet."""
 
 _BYTE_ORDER_MARK = "\ufeff"
@@ -115,10 +115,11 @@ def _lines(
         _require_complete(wallet, log)
         columns = COLUMNS + (CHANNEL_COLUMNS if is_channel_wallet(wallet.known.wallet.charter) else ())
         yield _BYTE_ORDER_MARK + csv_line(columns)
-        balance_sats = 0
+        balance_sats = channels_msat = 0
         for row in journal(wallet, period, with_unpaid=with_unpaid):
             balance_sats += row.change_sats
-            yield csv_line(_cells(row, balance_sats)[: len(columns)])
+            channels_msat += row.channel_change_msat
+            yield csv_line(_cells(row, balance_sats, channels_msat)[: len(columns)])
 
 
 def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
@@ -137,7 +138,7 @@ def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
         )
 
 
-def _cells(row: Row, balance_sats: int) -> tuple[str, ...]:
+def _cells(row: Row, balance_sats: int, channels_msat: int) -> tuple[str, ...]:
     return (
         "" if row.time_s is None else time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(row.time_s)),
         escape(row.id),
@@ -158,6 +159,8 @@ def _cells(row: Row, balance_sats: int) -> tuple[str, ...]:
         _number(row.channel_msat),
         _number(row.channel_fee_msat),
         row.preimage,
+        str(channels_msat),
+        escape(row.channel),
     )
 
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from heapq import merge
 
+from assent._client.books.channel_rows import ChannelRows
 from assent._client.books.rows import Row, RowKind
 from assent._client.books.transactions import RowMaker, StoredTx
 from assent._client.payment_state.channel_history import movements
 from assent._client.state import SyncedWallet
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["Period", "journal"]
 
@@ -55,16 +58,34 @@ def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Itera
 
     `with_unpaid` adds the payments that have moved no money. Call this inside one `reading` of the database.
     """
-    maker = RowMaker(wallet)
+    channels = ChannelRows(wallet.ledger) if is_channel_wallet(wallet.known.wallet.charter) else None
+    maker = RowMaker(wallet, {} if channels is None else channels.transfers)
     if period.from_s is not None:
-        earlier = _movements(wallet, maker, Period(until_s=period.from_s))
-        yield Row(kind=RowKind.OPENING, time_s=period.from_s, sats=sum(row.change_sats for row in earlier))
-    yield from _movements(wallet, maker, period)
-    yield from (
-        maker.of_channels(moved) for moved in movements(wallet.ledger) if period.has(moved.entry.time)
-    )
+        sats = msat = 0
+        for row in _moved(wallet, maker, channels, Period(until_s=period.from_s)):
+            sats, msat = sats + row.change_sats, msat + row.channel_change_msat
+        yield Row(kind=RowKind.OPENING, time_s=period.from_s, sats=sats, channel_msat=msat or None)
+    yield from _moved(wallet, maker, channels, period)
     if with_unpaid:
         yield from _unpaid(wallet, maker, period)
+
+
+def _moved(
+    wallet: SyncedWallet, maker: RowMaker, channels: ChannelRows | None, period: Period
+) -> Iterator[Row]:
+    """Return the transactions' rows in the order of the blocks, and those of channels between them by time."""
+    if channels is None:
+        return _movements(wallet, maker, period)
+    payments = (row for moved in movements(wallet.ledger) for row in maker.of_channels(moved))
+    unexplained = channels.unexplained(moved.entry for moved in movements(wallet.ledger))
+    off_chain = merge(channels.changes(), payments, unexplained, key=_time_s)
+    return merge(
+        _movements(wallet, maker, period), (row for row in off_chain if period.has(_time_s(row))), key=_time_s
+    )
+
+
+def _time_s(row: Row) -> int:
+    return row.time_s or 0
 
 
 def _movements(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[Row]:

@@ -21,6 +21,13 @@ class RowKind(StrEnum):
     PRUNED = "pruned"  # coins that came or went in blocks that the chain backend no longer has
     OPENING = "opening"
     RECEIVED = "received"  # an invoice of the wallet, paid through its channels
+    OVERPAID = "overpaid"  # apart from RECEIVED, which programs credit, because no preimage proves it
+    CHANNEL_OPEN = "channel-open"
+    CHANNEL_CLOSE = "channel-close"
+    CHANNEL_FEE = "channel-fee"
+    CHANNEL_GAIN = "channel-gain"
+    PUSH = "push"
+    UNEXPLAINED = "unexplained"
 
 
 class RowStatus(StrEnum):
@@ -59,6 +66,12 @@ class Row(Struct, frozen=True, kw_only=True):
     channel_msat: int | None = None
     channel_fee_msat: int | None = None
     preimage: str = ""
+    channel: str = ""
+
+    @property
+    def channel_change_msat(self) -> int:
+        """The row's effect on what is ours in channels."""
+        return (self.channel_msat or 0) - (self.channel_fee_msat or 0)
 
     @property
     def change_sats(self) -> int:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from assent._client.books.channel_rows import Transfer
 from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
 from assent._client.payment_state.address_keys import key_of_address
@@ -53,7 +54,8 @@ class _Coin(NamedTuple):
 class RowMaker:
     """Makes the rows of one wallet's transactions and payments. Use it inside one `reading` of the database."""
 
-    def __init__(self, wallet: SyncedWallet) -> None:
+    def __init__(self, wallet: SyncedWallet, transfers: Mapping[bytes, Transfer]) -> None:
+        self._transfers = transfers
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         self._tip, party = wallet.book.height, wallet.ledger.party
         first = wallet.known.wallet.first_charter
@@ -63,11 +65,16 @@ class RowMaker:
         """Return the rows of a transaction that the balance counts, or that a pruned backend could not show."""
         coins, spent_sats = self._coins(tx.txid), self._book.scalar(_SPENT, tx.txid)
         payment = self._index.load(self._index.owner(tx.txid) or b"")
-        base, missing = self._base(tx), RowKind.PRUNED
+        base, missing, transfer = self._base(tx), RowKind.PRUNED, self._transfers.get(tx.txid)
         if payment is not None:
             rows = self._of_attempt(
                 base, payment, next(a for a in payment.attempts if a.txid == tx.txid), coins
             )
+            if transfer is not None:
+                rows = [_transferred(row, transfer) if row.sats == transfer.sats else row for row in rows]
+        elif transfer is not None:
+            rows = [_transferred(replace(base, fee_sats=transfer.fee_sats), transfer)]
+            rows += (self._deposit(base, tx, coin) for coin in coins if coin.branch == RECEIVE)
         elif not spent_sats:
             rows = [self._deposit(base, tx, coin) for coin in coins]
         else:
@@ -111,8 +118,8 @@ class RowMaker:
             for output in payment.record.outputs
         ] or [replace(base, unpaid_sats=0)]
 
-    def of_channels(self, movement: Movement) -> Row:
-        """Return the row of money that came or went through channels."""
+    def of_channels(self, movement: Movement) -> list[Row]:
+        """Return the rows of money that came or went through channels."""
         entry, payment = movement
         row = Row(
             kind=RowKind.RECEIVED,
@@ -126,10 +133,11 @@ class RowMaker:
             preimage=entry.preimage or "",
         )
         if payment is None or payment.channel is None:
-            return row
+            excess = replace(row, kind=RowKind.OVERPAID, channel_msat=entry.overpaid_msat)
+            return [row, excess] if entry.overpaid_msat else [row]
         approvers = tuple(said.node for said in payment.channel.verdicts if said.decision == "approve")
         payee = node_text(payment.record.outputs[0].script)
-        return replace(self._named(row, payment), address=payee, approvers=approvers)
+        return [replace(self._named(row, payment), address=payee, approvers=approvers)]
 
     def _members(self, payment: Payment) -> list[Payment]:
         """Return the members of a batch in the order of its outputs, or else only the payment itself."""
@@ -229,6 +237,11 @@ class RowMaker:
     def _own_address(self, coin: _Coin) -> str:
         script = coin.script or self._book.wallet.script(WalletPath(coin.branch, coin.place))
         return script_to_address(script, self._book.wallet.network) or ""
+
+
+def _transferred(row: Row, transfer: Transfer) -> Row:
+    kind, channel, sats, _ = transfer
+    return replace(row, kind=kind, channel=channel, sats=sats, channel_msat=-1000 * sats or None)
 
 
 def _status(payment: Payment, attempt: Attempt, *, is_confirmed: bool) -> Status:

@@ -26,12 +26,13 @@ UNION ALL SELECT moved_ms, NULL, body, paid FROM own_invoice WHERE moved_ms IS N
 
 
 class LightningEntry(Struct, frozen=True):
-    """Money that came or went through channels. The channels' balance changed by `msat` minus `fee_msat`.
+    """Money that came or went through channels. Their balance changed by `msat` + `overpaid_msat` - `fee_msat`.
 
     Attributes:
         fee_msat: None for money that came, and until the members have certified what was sent.
         payment: the id of an outgoing payment.
         preimage: the receipt; None only for HTLCs that were lost in a closed channel.
+        overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
     """
 
     time: int
@@ -42,6 +43,7 @@ class LightningEntry(Struct, frozen=True):
     key: str | None
     note: str
     preimage: str | None
+    overpaid_msat: int = 0
 
 
 class Movement(NamedTuple):
@@ -67,7 +69,8 @@ def movements(ledger: Ledger) -> Iterator[Movement]:
 
 def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:
     facts = invoice.payment_hash.hex(), None, invoice.key or None, invoice.note, paid.preimage.hex()
-    return LightningEntry(paid.at_ms // 1000, invoice.amount_msat, None, *facts)
+    overpaid_msat = max(0, paid.received_msat - invoice.amount_msat)
+    return LightningEntry(paid.at_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
 
 
 def _sent(payment: Payment, moved_ms: int) -> LightningEntry:

@@ -9,6 +9,7 @@ from enum import IntEnum
 from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.channel_accounts import ChannelAccountRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import (
     ChannelOrderRecord,
@@ -44,6 +45,7 @@ CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
 CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watched;
 CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
 CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
 """
@@ -94,6 +96,8 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
             )
         case ChannelResultRecord():
             _index_result(db, entry, body, is_restored=is_restored)
+        case ChannelAccountRecord():
+            db.execute("REPLACE INTO channel_account VALUES (?, ?)", (entry.channel, body))
         case InvoiceRecord():
             db.execute(
                 "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",

@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
+from cluster.protocol.records.channel_accounts import ChannelAccountRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.records.own import OWN_KINDS
@@ -263,6 +264,7 @@ CHANNEL_KINDS: dict[str, type[Body]] = {
     "payment-channel": ChannelOrderRecord,
     "payment-channel-request": ChannelRequestRecord,
     "payment-channel-result": ChannelResultRecord,
+    "channel-account": ChannelAccountRecord,
     "invoice": InvoiceRecord,
     "invoice-paid": InvoicePaidRecord,
     "invoice-cancelled": InvoiceCancelledRecord,

@@ -12,6 +12,7 @@ from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.receiving import Receiver
+from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
@@ -38,6 +39,7 @@ class Money:
         self.hints = Hints(wallet)
         self._invoices = Invoices(wallet, self.hints)
         self._receiver = Receiver(wallet, self._invoices)
+        self.settlements = Settlements(wallet)
         self._refill_at_ms = 0
         self._has_run = False
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
@@ -110,6 +112,7 @@ class Money:
         self.hints.tidy()
         if proof is None:
             self._mark_paid_before()
+        self.settlements.follow(before, proof)
         self.payer.certified(before, proof)
 
     def _mark_paid_before(self) -> None:

@@ -185,6 +185,7 @@ class HostedWallet:
         self.run()
         self.accounts.follow(at_once=True)
         status, addresses = self.accounts.status(), self.addresses.shown()
+        status = replace(status, settlements=self.money.settlements.shown())
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
     def answer_payments(self, asks: PaymentAsks, message: Message) -> None:

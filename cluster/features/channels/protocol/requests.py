@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.host_requests import HostAsks
@@ -170,6 +171,7 @@ class Status(Value, frozen=True):
     book_bytes: U63 = 0
     addresses: SignedAddresses = ()
     refused: Refused | None = None
+    settlements: Annotated[tuple[Settlement, ...], Meta(max_length=MAX_SHOWN), SINCE_14] = ()
     exit_rate: Annotated[U63, SINCE_14] = 0
     """The members' fee rate for exits, in sat per 1,000 vB. A host that sends it also takes `TryChannel`."""
     missing_sats: Annotated[U63, SINCE_14] = 0

@@ -1,0 +1,135 @@
+"""Stores what is ours in each channel, so that the balance and the export need neither keys nor the host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from msgspec.structs import replace
+
+from assent._client.payment_state.channel_accounts import read_accounts, write_accounts
+from assent._client.payment_state.ledger import Ledger
+from cluster.features.channels.protocol.accounts import Settlement, held_msat
+from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from lightning.log.state import Channel, Stage, State
+from lightning.views import Ending
+
+__all__ = ["store_accounts"]
+
+_ENDING = frozenset({Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED})
+
+
+def store_accounts(ledger: Ledger, status: Status) -> None:
+    """Store the figures of a status from `read_status`."""
+    if status.refused is None and ledger.party is not None:
+        known, now_ms = read_accounts(ledger), ledger.now_ms()
+        changed = (
+            account
+            for account in _accounts(status, known)
+            if account.stage is not AccountStage.RESOLVED or account != known.get(account.channel)
+        )
+        write_accounts(ledger, [_dated(account, now_ms, status.tip) for account in changed], known)
+
+
+def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> Iterator[ChannelAccountRecord]:
+    state, used = status.state, set(status.state.used_ids)
+    listed = {hosted.channel: hosted for hosted in status.channels if hosted.channel in used}
+    settlements = {settlement.channel: settlement for settlement in status.settlements}
+    for channel_id in dict.fromkeys((*known, *listed, *(channel.id for channel in state.channels))):
+        account, hosted, settlement = (
+            known.get(channel_id),
+            listed.get(channel_id),
+            settlements.get(channel_id),
+        )
+        if (channel := state.channel(channel_id)) is not None:
+            account = _certified(state, channel, account, hosted, settlement)
+        elif (
+            account is not None and account.stage is AccountStage.RESOLVED and account.owned_msat is not None
+        ):
+            continue  # no host can rewrite it later
+        elif channel_id in used:
+            account = _resolved(account, hosted, settlement)
+        elif account is not None and account.stage in {AccountStage.OPEN, AccountStage.CLOSING}:
+            account = replace(account, stage=AccountStage.LOST)
+        if account is not None:
+            yield _with_view(account, hosted)
+
+
+def _certified(
+    state: State,
+    channel: Channel,
+    known: ChannelAccountRecord | None,
+    hosted: HostedChannel | None,
+    settlement: Settlement | None,
+) -> ChannelAccountRecord | None:
+    proposal, terms = channel.proposal, channel.terms
+    if terms is None or not channel.ours:
+        return None
+    parts = [(held, part) for held in state.payments for part in held.parts if part.channel == channel.id]
+    claimed_msat = 0
+    if channel.stage is Stage.CLOSED:
+        claimed_msat = settlement.claimed_msat if settlement else known.claimed_msat if known else 0
+    paid_msat = claimed_msat + sum(part.msat for held, part in parts if held.preimage)
+    return replace(
+        known or ChannelAccountRecord(0, channel.id, (terms.txid, terms.vout), terms.sats, terms.we_fund),
+        stage=_stage(channel, hosted),
+        closing_index=proposal.closing_index,
+        push_msat=proposal.push_msat,
+        owned_msat=max(0, held_msat(state, channel) - paid_msat),
+        claimed_msat=claimed_msat,
+        in_flight_msat=sum(part.msat for held, part in parts if not held.preimage),
+    )
+
+
+def _stage(channel: Channel, hosted: HostedChannel | None) -> AccountStage:
+    phase, view = (None, None) if hosted is None else (hosted.phase, hosted.view)
+    if channel.stage in {Stage.FUNDING, Stage.ABANDONED} and not (view and view.funding_height):
+        return AccountStage.UNFUNDED
+    # The host alone cannot write a channel off: the members certify its close, or the wallet sees the coins return.
+    if phase is Phase.CLOSED and view and (channel.stage is Stage.CLOSED or view.returned_sats):
+        return AccountStage.CLOSED
+    if phase in _ENDING or channel.stage is Stage.CLOSED:
+        return AccountStage.CLOSING
+    return AccountStage.OPEN if channel.stage is Stage.FUNDED else AccountStage.OPENING
+
+
+def _resolved(
+    known: ChannelAccountRecord | None, hosted: HostedChannel | None, settlement: Settlement | None
+) -> ChannelAccountRecord | None:
+    """Return the account of a channel that has left the log, or None if it never had coins."""
+    account, was_closed = known, hosted is not None and hosted.phase is Phase.CLOSED
+    if account is None and hosted is not None and hosted.funding and was_closed:
+        account = ChannelAccountRecord(0, hosted.channel, hosted.funding, hosted.sats, hosted.we_fund)
+    if account is None:
+        return None
+    if account.stage in {AccountStage.UNFUNDED, AccountStage.OPENING} and not was_closed:
+        return replace(account, stage=AccountStage.RESOLVED, push_msat=0, owned_msat=None)
+    if account.stage is not AccountStage.CLOSED or account.in_flight_msat:
+        account = replace(account, owned_msat=None, in_flight_msat=0)
+        if settlement is not None and max(settlement.held_msat, settlement.push_msat) <= 1000 * account.sats:
+            owned_msat = max(0, settlement.held_msat - settlement.claimed_msat)
+            push_msat = settlement.push_msat if known is None else known.push_msat
+            account = replace(account, owned_msat=owned_msat, push_msat=push_msat)
+    return replace(account, stage=AccountStage.RESOLVED)
+
+
+def _with_view(account: ChannelAccountRecord, hosted: HostedChannel | None) -> ChannelAccountRecord:
+    if hosted is None or (view := hosted.view) is None:
+        return account
+    return replace(
+        account,
+        closing_txid=view.closing_txid or b"",
+        returned_sats=view.returned_sats,
+        is_punished=view.ending is Ending.REVOKED,
+    )
+
+
+def _dated(account: ChannelAccountRecord, now_ms: int, tip: int) -> ChannelAccountRecord:
+    is_closed = account.stage in {AccountStage.CLOSED, AccountStage.RESOLVED}
+    return replace(
+        account,
+        at_ms=now_ms,
+        tip=tip,
+        funded_ms=account.funded_ms or (0 if account.stage is AccountStage.UNFUNDED else now_ms),
+        closed_ms=account.closed_ms or (now_ms if is_closed else 0),
+    )

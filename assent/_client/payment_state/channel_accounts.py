@@ -1,0 +1,89 @@
+"""Reads and writes what is ours in each channel, and finds the transactions of closes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from assent._client.payment_state.channel_tables import index_channel_record
+from assent._client.payment_state.ledger import Ledger
+from chain.source import ChainTx
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.channel_accounts import ChannelAccountRecord
+
+__all__ = ["ClosingTx", "closing_txs", "read_accounts", "revert_removed_closes", "write_accounts"]
+
+_OF_CLOSES = """
+t.fee IS NULL AND NOT t.minted AND t.raw <> x'' AND t.txid NOT IN (SELECT txid FROM payment_attempt)
+    AND EXISTS (SELECT 1 FROM coin WHERE txid = t.txid AND branch = 1)
+"""
+"""Change addresses are never handed out, so only closes and claims pay them from coins that are not the wallet's."""
+
+_CLOSING = f"""
+SELECT t.txid, t.raw, t.height, t.at_s, min(c.place), sum(c.sats),
+    (SELECT coalesce(sum(sats), 0) FROM spend CROSS JOIN coin USING (txid, vout) WHERE by = t.txid)
+FROM tx t CROSS JOIN coin c ON c.txid = t.txid AND c.branch = 1 WHERE {_OF_CLOSES} AND t.txid NOT IN uncounted
+GROUP BY t.txid ORDER BY t.height IS NULL, t.height
+"""  # noqa: S608
+
+_REMOVED = f"""
+SELECT txid FROM tx t WHERE height IS NULL AND NOT reverted AND {_OF_CLOSES}
+    AND NOT EXISTS (SELECT 1 FROM spend WHERE txid = t.txid AND by NOT IN uncounted)
+"""  # noqa: S608
+
+
+class ClosingTx(NamedTuple):
+    """A close, anchor child or claim. It spends the foreign coins `sources` to a change address."""
+
+    txid: bytes
+    sources: list[tuple[bytes, int]]
+    height: int | None
+    time_s: int
+    address_index: int
+    received_sats: int
+    spent_sats: int
+
+    @property
+    def change_sats(self) -> int:
+        """Its effect on the coins, which is negative if they paid its fee."""
+        return self.received_sats - self.spent_sats
+
+
+def read_accounts(ledger: Ledger) -> dict[bytes, ChannelAccountRecord]:
+    """Return the newest account of each channel, by its id."""
+    rows = ledger.book.rows("SELECT channel, body FROM channel_account ORDER BY channel")
+    return {channel: decode(body, ChannelAccountRecord) for channel, body in rows}
+
+
+def write_accounts(
+    ledger: Ledger, accounts: Sequence[ChannelAccountRecord], before: Mapping[bytes, ChannelAccountRecord]
+) -> None:
+    """Store accounts. Only a new stage enters the record log, since a balance changes with every payment."""
+    stages = {channel: account.stage for channel, account in before.items()}
+    if lasting := [account for account in accounts if account.stage is not stages.get(account.channel)]:
+        ledger.append(lasting)
+    if len(lasting) < len(accounts):
+        with ledger.book.writing() as db:
+            for account in accounts:
+                index_channel_record(db, account, encode(account), is_restored=False)
+
+
+def closing_txs(book: WalletDb) -> Iterator[ClosingTx]:
+    """Yield the transactions of a channel wallet's closes that the balance counts, oldest first."""
+    for txid, raw, *facts in book.rows(_CLOSING):
+        try:
+            spends = ChainTx.read(raw).spends
+        except ValueError:
+            continue
+        yield ClosingTx(txid, [(point.txid, point.vout) for point in spends if not book.coin(point)], *facts)
+
+
+def revert_removed_closes(book: WalletDb) -> None:
+    """Stop counting the closes and claims that a reorg has removed, unless a payment spends them.
+
+    Another version may be mined instead, and the wallet sees no conflict between coins that are not its own.
+    """
+    while removed := book.rows(_REMOVED):
+        with book.writing() as db:
+            db.executemany("UPDATE tx SET reverted = 1 WHERE txid = ? AND height IS NULL", removed)

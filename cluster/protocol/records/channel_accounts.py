@@ -1,0 +1,54 @@
+"""A client's record of what is ours in a channel."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.protocol.messages.types import Bytes32, Millis
+from cluster.protocol.records.log import Body
+
+_Number = Annotated[int, Meta(ge=0)]
+
+
+class AccountStage(StrEnum):
+    """Where a channel's money is."""
+
+    UNFUNDED = "unfunded"  # no block has the funding
+    OPENING = "opening"
+    OPEN = "open"
+    CLOSING = "closing"
+    CLOSED = "closed"  # the members have nothing more to claim
+    RESOLVED = "resolved"  # the channel has left the log
+    LOST = "lost"  # the log has never had the channel, as after a loss of all records
+
+
+class ChannelAccountRecord(Body, frozen=True):
+    """What the client knew of a channel when the host's chain was at `tip`. A later record replaces it.
+
+    Attributes:
+        owned_msat: what is ours after all payments and before the costs of a close, or None if that is unknown.
+        in_flight_msat: the part of that in our undecided HTLCs.
+        claimed_msat: what our HTLCs have paid out on chain.
+        returned_sats: what the members have seen arrive in the wallet.
+        funded_ms, closed_ms: when the client first saw that, or 0.
+    """
+
+    channel: Bytes32
+    funding: tuple[Bytes32, _Number]
+    sats: _Number
+    we_fund: bool
+    stage: AccountStage = AccountStage.UNFUNDED
+    tip: _Number = 0
+    closing_index: _Number | None = None
+    push_msat: _Number = 0
+    owned_msat: _Number | None = None
+    in_flight_msat: _Number = 0
+    claimed_msat: _Number = 0
+    closing_txid: bytes = b""
+    returned_sats: _Number = 0
+    is_punished: bool = False
+    funded_ms: Millis = 0
+    closed_ms: Millis = 0
