@@ -7,7 +7,7 @@ from hashlib import sha256
 from curve import Point, ecdsa_verify
 from lightning.gossip.graph import MAX_PUBLIC_CHANNELS, NO_LIMIT_MSAT, Edge, Graph
 from lightning.wire.features import feature_bits
-from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate
+from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate, NodeAnnouncement
 from lightning.wire.messages import encode_message
 
 MAX_AGE_S = 14 * 86_400
@@ -20,9 +20,9 @@ BARE_S = 3_600
 _DISABLED = 2
 
 
-def is_signed_by(node: bytes, update: ChannelUpdate) -> bool:
-    """Return True if `node` signed the update."""
-    return _verifies(node, _digest(encode_message(update)[2 + 64 :]), update.signature)
+def is_signed_by(node: bytes, said: ChannelUpdate | NodeAnnouncement) -> bool:
+    """Return True if `node` signed the message."""
+    return _verifies(node, _digest(encode_message(said)[2 + 64 :]), said.signature)
 
 
 def edge_of(update: ChannelUpdate, source: bytes, target: bytes, scid: int) -> Edge:

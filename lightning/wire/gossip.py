@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from lightning.wire.codec import bytes_form
 from lightning.wire.fields import (
     U8,
     U16,
@@ -35,6 +36,18 @@ class ChannelAnnouncement(Message, tag=256, frozen=True):
     node_2: UncheckedKey
     funding_1: UncheckedKey
     funding_2: UncheckedKey
+    rest: Rest = b""
+
+
+class NodeAnnouncement(Message, tag=257, frozen=True):
+    """`node_announcement`. It is not part of `Gossip`, because the graph needs none."""
+
+    signature: Signature
+    features: Blob
+    timestamp: U32
+    node: UncheckedKey
+    colour_and_name: Annotated[bytes, bytes_form(35)]
+    addresses: Blob
     rest: Rest = b""
 
 

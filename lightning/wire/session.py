@@ -56,7 +56,7 @@ class Session:
         return None if peer is None or self._handshake.cipher is None else peer.to_bytes()
 
     def receive(self, data: bytes, now_s: float) -> list[Message]:
-        """Return the messages that `data` completes, except `init`, `ping`, `pong` and those to be ignored."""
+        """Return the messages that `data` completes, except `init`, `ping`, an empty `pong` and those to be ignored."""
         self._incoming += data
         messages = []
         while len(self._incoming) >= (size := (self._handshake.cipher or self._handshake).needs):
@@ -110,7 +110,7 @@ class Session:
             if message.pong_bytes < _NO_PONG_BYTES:
                 self.send(Pong(bytes(message.pong_bytes)))
                 self._check_unsent()
-        elif not isinstance(message, Pong | Ignored):
+        elif not isinstance(message, Ignored) and message != Pong():
             return message
         return None
 

@@ -62,7 +62,7 @@ from lightning.preimages import make_invoice_lock
 from lightning.publishing import unconfirmed
 from lightning.sightings import Mined, Sight, Trace, WalletCoin, advance
 from lightning.values import decode, encode
-from lightning.wire.messages import decode_message, encode_message
+from lightning.wire.messages import Ping, Pong, decode_message, encode_message
 from policy.judging.facts import CoinFacts
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -160,6 +160,7 @@ class Cluster(Nodes):
     """
 
     faults = None
+    answers_pings = True
 
     def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY):
         self.is_built, self.books, self.node_id = False, Shelf(), node_key.node_id
@@ -303,7 +304,10 @@ class Cluster(Nodes):
             return True
         if not self.to_peer:
             self.tell_host(ports.Received(number, decode_message(encode_message(self.peer.outbox.pop(0)))))
-        elif isinstance(action := self.to_peer.pop(0), ports.Send):
+        elif (action := self.to_peer.pop(0)) == ports.Send(number, Ping(1)):
+            if self.answers_pings:
+                self.tell_host(ports.Received(number, Pong(bytes(1))))
+        elif isinstance(action, ports.Send):
             self.peer.receive(decode_message(encode_message(action.message)))
         else:
             self.connection, self.to_peer = None, []

@@ -19,9 +19,7 @@ OPEN, READY, REVOKE = (samples()[name] for name in ("us 32", "lnd 36", "lnd 133"
 def test_a_real_message_keeps_its_bytes(name):
     message = decode_message(samples()[name])
     assert encode_message(message) == samples()[name]
-    assert isinstance(message, Ignored) == (name.split()[1] == "257"), (
-        "node announcements are of no use to us"
-    )
+    assert not isinstance(message, Ignored)
 
 
 def test_every_message_of_whole_conversations_with_lnd_keeps_its_bytes():

@@ -32,11 +32,11 @@ def test_two_sessions_meet_and_talk_one_byte_at_a_time():
     assert exchange() == [FEE]
 
 
-def test_the_init_of_lnd_is_accepted_and_its_node_announcements_are_dropped():
+def test_the_init_of_lnd_is_accepted_and_its_gossip_is_passed_on():
     peer = RawPeer(samples()["lnd 16"])
     assert offers(peer.session.features, SIMPLE_TAPROOT)
     counts = [len(peer.send(samples()[f"lnd {number}"])) for number in (256, 257, 258, 263, 265)]
-    assert counts == [1, 0, 1, 1, 1]
+    assert counts == [1, 1, 1, 1, 1]
 
 
 def test_the_largest_message_arrives():
@@ -69,9 +69,10 @@ def test_a_second_init_is_refused():
 
 def test_pings_are_answered_as_bolt_1_says():
     peer = RawPeer()
-    for message in (Ping(3), Ping(65_532), Pong(b"x"), Ping(65_531)):
+    for message in (Ping(3), Ping(65_532), Pong(), Ping(65_531)):
         assert peer.send(encode_message(message)) == []
     assert list(map(decode_message, peer.heard())) == [Pong(bytes(3)), Pong(bytes(65_531))]
+    assert peer.send(encode_message(Pong(b"x"))) == [Pong(b"x")]
 
 
 def test_a_peer_that_asks_for_pongs_and_reads_none_is_dropped():

@@ -10,7 +10,7 @@ from typing import TypeVar
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.peers import Connection, Peers, partners_in
-from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent
+from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent, Received
 from cluster.features.channels.host.troubles import Trouble, unexpected
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
@@ -32,7 +32,9 @@ from cluster.protocol.wallets.wallet import Wallet
 from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
+from lightning.peer_addresses import Announced
 from lightning.values import Refusal, decode
+from lightning.wire.messages import Pong
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
 """How often timers are checked. A message is acted on at once, unless its round needs more replies."""
@@ -51,6 +53,7 @@ class Host:
         self._peers = Peers()
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}
+        self._announced: dict[bytes, Announced] = {}
         self._partners: set[bytes] = set()
         self._due_ms = self._offer_at_ms = 0
         self._reported: set[str] = set()
@@ -186,10 +189,17 @@ class Host:
         """Take note of an event. The end of the turn acts on it."""
         self._peers.handle(event, turn.now.monotonic_ms)
         self._due_ms = 0
+        if isinstance(event, Received) and isinstance(event.message, Pong):
+            for wallet in self.wallets.values():
+                wallet.parts.log.wake()
 
     def wanted(self) -> dict[bytes, str]:
         """Return the address of each peer to which the process should connect."""
         return self._wanted
+
+    def announced(self) -> dict[bytes, Announced]:
+        """Return the further addresses that the peers have signed."""
+        return self._announced
 
     def take_actions(self) -> list[PeerAction]:
         """Return the queued actions, in order. Call it only when the records of all steps so far are committed."""
@@ -216,7 +226,7 @@ class Host:
                 self._context.turn.notify(Notice(NO_ID, "", reason, Trouble.FAULT.value))
 
     def _pass_on_unfiled(self) -> None:
-        """Show every wallet the peers' preimages, forwarding terms and `channel_reestablish`."""
+        """Show every wallet the peers' preimages, forwarding terms, addresses and `channel_reestablish`."""
         peers = self._peers
         preimages, updates, peers.preimages, peers.channel_updates = (
             peers.preimages,
@@ -225,7 +235,10 @@ class Host:
             [],
         )
         greetings, peers.greetings = peers.greetings, []
+        announcements, peers.announcements = peers.announcements, []
         for wallet in self.wallets.values():
+            for peer, announcement in announcements if wallet.parts.log.leads else ():
+                wallet.announcements.take(peer, announcement)
             for peer, greeting in greetings:
                 wallet.take_greeting(peer, greeting)
             for preimage in preimages if wallet.parts.log.leads else ():
@@ -251,7 +264,10 @@ class Host:
                 taker.take_offer(talk, offer)
 
     def _keep_connections(self) -> None:
-        """Stay connected only while w members answer, so that no peer waits for a revocation that cannot come."""
+        """Hang up unless w members answer, so that no peer waits for a revocation that cannot come.
+
+        A peer that calls again stays, with no channel resumed. It would else pause longer after each call.
+        """
         served: dict[bytes, str] = {}
         stalled: dict[bytes, str] = {}
         for wallet in self.wallets.values():
@@ -260,12 +276,14 @@ class Host:
                 peers[peer] = address or peers.get(peer, "")
             served |= {peer: address or served.get(peer, "") for peer, address in wallet.lost_peers.items()}
         for connection in self._peers.connections() if self._context.is_settled else ():
-            if connection.peer in stalled and connection.peer not in served:
+            if connection.peer in stalled and connection.peer not in served and connection.has_sent:
                 connection.hang_up()
         needed = served.keys() | stalled.keys()
         self._peers.prune(needed, self._context.now_ms)
         self._partners = needed & partners_in(wallet.parts.records.state for wallet in self.wallets.values())
         self._wanted = {peer: address for peer, address in served.items() if address}
+        signed = (each for wallet in self.wallets.values() for each in wallet.announcements.stored.items())
+        self._announced = {peer: announced for peer, announced in signed if peer in served}
 
 
 def _read(message: Message, kind: type[_T]) -> _T:

@@ -143,6 +143,12 @@ class Hosted:
         return self.wallet.peers.connection(self.note.peer)
 
     @property
+    def is_peer_silent(self) -> bool:
+        """True if the peer is connected, but does not answer a ping."""
+        connection = self.connection
+        return connection is not None and connection.is_silent(self.wallet.context.now_ms)
+
+    @property
     def talk(self) -> Talk | None:
         """What the open connection has said about the channel, once that has a funding coin."""
         channel, connection = self.logged, self.connection
@@ -225,7 +231,7 @@ class Hosted:
         """What decides the condition of a channel that is in the log."""
         talk, view = self.talk, self.note.view
         return ChannelFacts(
-            is_connected=self.connection is not None,
+            is_connected=self.connection is not None and not self.is_peer_silent,
             is_resumed=talk is not None and talk.is_live,
             is_halted=(talk is not None and talk.trouble is not None)
             or self.is_outdated

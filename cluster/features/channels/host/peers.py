@@ -27,11 +27,18 @@ from lightning.values import MAX_CHANNELS, Refusal, encode
 from lightning.wire import messages as wire
 from lightning.wire.features import SIMPLE_CLOSE, SIMPLE_TAPROOT, Features, offers
 from lightning.wire.fields import Message
+from lightning.wire.gossip import NodeAnnouncement
 
 MAX_STRANGERS = 16
-STRANGER_MS = 30_000
+STRANGER_MS = 900_000
 STRANGER_MESSAGES = 8
-"""A peer without a channel may hold one of a few connections, for a short time and a few messages."""
+"""A peer without a channel may hold one of a few connections, for a few messages.
+
+The time lets a person open a channel. lnd also waits ever longer to reconnect after less than ten minutes.
+"""
+
+QUIET_MS, PONG_MS = 5_000, 3_000
+"""After how long without a message a peer must answer a ping before we rely on it, and when it counts as silent."""
 
 MAX_UNREAD, MAX_UNREAD_BYTES = 512, 8_192
 """The most messages of one connection that wait for the members, and the size of each. A full commitment has half."""
@@ -121,6 +128,11 @@ class Connection:
     features: Features
     actions: list[PeerAction]
     needed_at_ms: int
+    heard_at_ms: int = 0
+    is_direct: bool = False
+    pinged_at_ms: int | None = None
+    """When a ping was sent, if nothing has arrived since."""
+    has_sent: bool = False
     is_open: bool = True
     unasked: int = 0
     """The number of messages since the peer last had a channel."""
@@ -136,7 +148,19 @@ class Connection:
     def send(self, message: Message) -> None:
         """Queue a message, unless the connection has ended."""
         if self.is_open:
+            self.has_sent = True
             self.actions.append(Send(self.number, message))
+
+    def ping_if_quiet(self, now_ms: int) -> bool:
+        """Return True if the peer must first show that it is still there, and ask it once (BOLT 2)."""
+        if self.pinged_at_ms is None and now_ms - self.heard_at_ms > QUIET_MS:
+            self.pinged_at_ms = now_ms
+            self.send(wire.Ping(1))
+        return self.pinged_at_ms is not None
+
+    def is_silent(self, now_ms: int) -> bool:
+        """Return True while the answer to a ping is overdue. The process ends the connection if that lasts."""
+        return self.pinged_at_ms is not None and now_ms - self.pinged_at_ms >= PONG_MS
 
     def hang_up(self) -> None:
         """End the connection. The process connects again if the peer is wanted."""
@@ -168,6 +192,7 @@ class Peers:
         self.preimages: list[bytes] = []
         """The unread preimages. They count even if their connection ends, or their channel has a trouble."""
         self.channel_updates: list[tuple[bytes, wire.ChannelUpdate]] = []
+        self.announcements: list[tuple[bytes, NodeAnnouncement]] = []
         self.greetings: list[tuple[bytes, wire.ChannelReestablish]] = []
         """They count in the same way, since a peer that finds us behind may send `error` and disconnect at once."""
         self._by_peer: dict[bytes, Connection] = {}
@@ -187,18 +212,23 @@ class Peers:
             case Connected(connection=number, peer=peer, features=features):
                 if older := self._by_peer.pop(peer, None):
                     older.hang_up()
-                self._by_peer[peer] = Connection(number, peer, features, self.actions, now_ms)
+                self._by_peer[peer] = Connection(
+                    number, peer, features, self.actions, now_ms, now_ms, event.is_direct
+                )
                 self.failures.pop(peer, None)
             case Unreachable(peer=peer, reason=reason):
                 self.failures[peer] = reason
             case Disconnected(connection=number, reason=reason) if connection := self._numbered(number):
                 connection.is_open, self.failures[connection.peer] = False, reason
             case Received(connection=number, message=message) if connection := self._numbered(number):
+                connection.heard_at_ms, connection.pinged_at_ms = now_ms, None
                 _file(connection, message)
                 if isinstance(message, wire.UpdateFulfillHtlc):
                     self.preimages.append(message.preimage)
                 elif isinstance(message, wire.ChannelUpdate):
                     self.channel_updates.append((connection.peer, message))
+                elif isinstance(message, NodeAnnouncement):
+                    self.announcements.append((connection.peer, message))
                 elif isinstance(message, wire.ChannelReestablish):
                     self.greetings.append((connection.peer, message))
 

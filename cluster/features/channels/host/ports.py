@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from lightning.gossip.graph import Graph
     from lightning.group import Group
     from lightning.node_key import NodeKey
+    from lightning.peer_addresses import Announced
     from lightning.wire.features import Features
     from lightning.wire.fields import Message
 
@@ -22,18 +23,21 @@ class Connected:
     """The handshake is done and both sides have sent `init`.
 
     `connection` is a number that no other connection of this process has. It replaces the peer's older one.
+    `is_direct` is True if it crosses the internet without a proxy, so that the peer sees our IP address.
     """
 
     connection: int
     peer: bytes
     features: Features
+    is_direct: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """A message other than `init`, `ping`, `pong` and gossip has arrived.
+    """A message other than `init`, `ping`, an empty `pong` and gossip has arrived.
 
-    The one exception is a `channel_update` that the peer itself has signed, for a channel that is not announced.
+    The exceptions are a `channel_update` that the peer itself has signed, for a channel that is not announced, and
+    the unverified `node_announcement` of a peer with a channel.
     """
 
     connection: int
@@ -124,6 +128,9 @@ class PeerSide(Protocol):
 
     def wanted(self) -> Mapping[bytes, str]:
         """Return the address of each peer to which the process should connect, and reconnect with back-off."""
+
+    def announced(self) -> Mapping[bytes, Announced]:
+        """Return the further addresses that peers have signed. They are hostile, so the process must choose."""
 
     def take_actions(self) -> list[PeerAction]:
         """Return the queued actions, in order. Call it only when the records of all steps so far are committed."""

@@ -12,6 +12,7 @@ from cluster.features.channels.host.accepting import accept_channel
 from cluster.features.channels.host.accounts import Accounts
 from cluster.features.channels.host.addresses import AddressRelay
 from cluster.features.channels.host.aliases import AliasKeeper
+from cluster.features.channels.host.announcements import Announcements
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.handover import HandoverLeader
@@ -94,6 +95,7 @@ class HostedWallet:
         self.succession = Succession(self.parts)
         self._notes = Notekeeper(self.parts, self.succession)
         self._aliases = AliasKeeper(self.parts)
+        self.announcements = Announcements(self.parts)
         self._recovery = Recovery(self.parts, self.succession, self._notes)
         self.handover = HandoverLeader(self.parts, successor)
 
@@ -212,6 +214,8 @@ class HostedWallet:
         self._recovery.run()
         self.accounts.follow()
         self.money.end_turn()
+        if parts.log.leads:
+            self.announcements.store()
         parts.rounds.flush()
         self.handover.flush()
         self._delete_used_books()

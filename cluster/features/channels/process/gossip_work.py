@@ -10,7 +10,7 @@ from cluster.features.channels.host.ports import Connected, PeerAction, PeerEven
 from cluster.features.channels.process.gossip_file import SAVED_AT_ONCE, GossipFile
 from cluster.io.transport import Bucket
 from lightning.gossip.intake import Intake
-from lightning.wire.gossip import Gossip
+from lightning.wire.gossip import Gossip, NodeAnnouncement
 
 PER_SECOND, PER_TURN = 500, 12
 """The most messages that are verified. One takes up to 0.3 ms."""
@@ -36,13 +36,21 @@ class GossipWork:
         self._allowance = Bucket(PER_SECOND, PER_SECOND, clock())
         self._saved_s = clock()
 
-    def sift(self, events: Iterable[PeerEvent], partners: Collection[Connected]) -> list[PeerEvent]:
-        """Return the events that are for the host. `partners` are the open connections whose gossip we want."""
+    def sift(
+        self, events: Iterable[PeerEvent], partners: Collection[Connected], peers: Collection[bytes] = ()
+    ) -> list[PeerEvent]:
+        """Return the events that are for the host. `partners` are the open connections whose gossip we want.
+
+        The host gets from them the announcements of `peers`, the nodes with which it has channels.
+        """
         self._intake.set_sources({known.connection: (known.peer, known.features) for known in partners})
         others, now_s = [], int(self._wall_clock())
         for event in events:
             if isinstance(event, Received) and isinstance(event.message, Gossip):
                 self._intake.take(event.connection, event.message, now_s)
+            elif isinstance(event, Received) and isinstance(event.message, NodeAnnouncement):
+                if event.message.node in peers and any(it.connection == event.connection for it in partners):
+                    others.append(event)
             else:
                 others.append(event)
         others += (Received(number, update) for number, update in self._intake.private)

@@ -59,9 +59,10 @@ class ChannelHost:
         links, gossip = (
             (self._links, self._gossip) if self._links and self._gossip else self._attach(host, key, do)
         )
-        if events := gossip.sift(links.events(), links.favour(host.partners())):
+        partners = host.partners()
+        if events := gossip.sift(links.events(), links.favour(partners), partners):
             do(partial(self._coordinator.visited, partial(_tell, host, events)))
-        links.want(host.wanted())
+        links.want(host.wanted(), host.announced())
         links.carry_out(gossip.work())
 
     def carry_out(self) -> None:
@@ -69,7 +70,7 @@ class ChannelHost:
         host = self._host()
         if host is not None and self._links is not None:
             self._links.carry_out(host.take_actions())
-            self._links.want(host.wanted())
+            self._links.want(host.wanted(), host.announced())
 
     def pollables(self) -> list[int]:
         """Return the descriptors that become readable when a peer sends or calls."""

@@ -24,7 +24,9 @@ MAX_ATTEMPTS = 4
 
 @dataclass(slots=True)
 class _Target:
-    address: str
+    addresses: tuple[str, ...]
+    place: int = 0
+    """The index of the address to call next."""
     due_s: float = 0.0
     pause_s: float = FIRST_PAUSE_S
     is_dialling: bool = False
@@ -40,11 +42,14 @@ class Dialer:
         self._attempts = 0
         self._closing, self._is_closed = Lock(), False
 
-    def want(self, addresses: Mapping[bytes, str]) -> None:
+    def want(self, wanted: Mapping[bytes, tuple[str, ...]]) -> None:
         """Set the peers to call. A new peer, or one with a new address, is due at once."""
         self._targets = {
-            peer: old if (old := self._targets.get(peer)) and old.address == address else _Target(address)
-            for peer, address in addresses.items()
+            peer: old
+            if (old := self._targets.get(peer)) and old.addresses == addresses
+            else _Target(addresses)
+            for peer, addresses in wanted.items()
+            if addresses
         }
 
     def start_due(self, connected: Container[bytes | None], now_s: float) -> None:
@@ -71,9 +76,20 @@ class Dialer:
             elif isinstance(outcome, socket.socket):
                 outcome.close()
 
+    def note_failure(self, peer: bytes, now_s: float) -> bool:
+        """Go on to a peer's next address, or pause after its last. Return True if its first one has failed."""
+        target = self._targets.get(peer)
+        is_first = target is None or target.place == 0
+        if target is not None and target.place + 1 < len(target.addresses):
+            target.place, target.due_s = target.place + 1, now_s
+        else:
+            self.pause(peer, now_s)
+        return is_first
+
     def pause(self, peer: bytes, now_s: float, lasted_s: float = 0.0) -> None:
-        """Put off the next call to a peer, after an attempt has failed or a connection has ended."""
+        """Put off the next call to a peer, after all its addresses have failed or a connection has ended."""
         if (target := self._targets.get(peer)) is not None:
+            target.place = 0
             pause_s = FIRST_PAUSE_S if lasted_s >= STEADY_S else target.pause_s
             target.due_s, target.pause_s = now_s + pause_s, min(2 * pause_s, LONGEST_PAUSE_S)
 
@@ -84,7 +100,7 @@ class Dialer:
             list(self.finished())
 
     def _dial(self, peer: bytes, target: _Target) -> None:
-        outcome = self._connect(target.address)
+        outcome = self._connect(target.addresses[target.place])
         with self._closing:
             if not self._is_closed:
                 self._finished.put((peer, target, outcome))

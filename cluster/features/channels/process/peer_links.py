@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Container, Iterable, Mapping
 from itertools import count
 
-from chain.connector import Connector
+from chain.connector import Connector, is_onion
 from cluster.features.channels.host.ports import (
     Connected,
     Disconnected,
@@ -23,6 +23,7 @@ from cluster.features.channels.process.peer_dialer import Dialer
 from cluster.features.channels.process.peer_socket import LINGER_S, PeerSocket
 from cluster.io.transport import Bucket
 from curve import Point, SecretScalar
+from lightning.peer_addresses import Announced, callable_addresses, is_public
 from lightning.wire.codec import WireError
 from lightning.wire.messages import ALL_CHANNELS, Warn
 from lightning.wire.session import Session
@@ -55,7 +56,8 @@ class PeerLinks:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._network, self._identity, self._clock = network, identity, clock
-        self._dialer = Dialer(Connector(socks), wake)
+        self._dialer, self._has_proxy = Dialer(Connector(socks), wake), bool(socks)
+        self._wanted: tuple[Mapping[bytes, str], Mapping[bytes, Announced]] = {}, {}
         self._listener: socket.socket | None = None
         self._calls = Bucket(_CALLS_PER_SECOND, _CALLS_AT_ONCE, clock())
         self._open: dict[int, PeerSocket] = {}
@@ -69,9 +71,12 @@ class PeerLinks:
         self._listener = socket.create_server((host.strip("[]"), int(port)), family=family)
         self._listener.setblocking(False)
 
-    def want(self, addresses: Mapping[bytes, str]) -> None:
-        """Set the peers to stay connected to, and call those that are due."""
-        self._dialer.want(addresses)
+    def want(self, named: Mapping[bytes, str], announced: Mapping[bytes, Announced]) -> None:
+        """Set the peers to stay connected to, by the owner's addresses and their own, and call those that are due."""
+        if self._wanted != (named, announced):
+            self._wanted = dict(named), dict(announced)
+            peers = (*named, *announced)
+            self._dialer.want({it: self._addresses(named.get(it, ""), announced.get(it)) for it in peers})
         connected = {link.announced or link.dialled for link in self._open.values()}
         self._dialer.start_due(connected, self._clock())
 
@@ -81,7 +86,7 @@ class PeerLinks:
         for number, link in self._open.items():
             link.is_partner = link.announced is not None and link.announced in partners
             if link.is_partner and link.announced and link.session.features is not None:
-                favoured.append(Connected(number, link.announced, link.session.features))
+                favoured.append(Connected(number, link.announced, link.session.features, link.is_direct))
         return favoured
 
     def carry_out(self, actions: Iterable[PeerAction]) -> None:
@@ -131,6 +136,24 @@ class PeerLinks:
             self._listener.close()
         self._open, self._ending, self._listener = {}, {}, None
 
+    def _addresses(self, named: str, announced: Announced | None) -> tuple[str, ...]:
+        """Return the addresses to call. A peer that knows us only through Tor must not learn our IP address."""
+        if announced is None:
+            return (named,)
+        may_use_ip = self._has_proxy or (announced.is_direct and not is_onion(named.rpartition(":")[0]))
+        signed = callable_addresses(announced, self._network, may_use_ip=may_use_ip)
+        return tuple(dict.fromkeys(filter(None, (named, *signed))))
+
+    def _is_direct(self, link: PeerSocket) -> bool:
+        try:
+            return not self._has_proxy and is_public(link.socket.getpeername()[0], self._network)
+        except OSError:
+            return False
+
+    def _fail(self, peer: bytes, reason: str, now_s: float) -> None:
+        if self._dialer.note_failure(peer, now_s):
+            self._events.append(Unreachable(peer, reason))
+
     def _session(self, peer: Point | None, now_s: float) -> Session:
         return Session(
             self._network, self._identity, SecretScalar.from_bytes_reduced(os.urandom(32)), peer, now_s
@@ -146,8 +169,7 @@ class PeerLinks:
             else:
                 self._open[next(_numbers)] = PeerSocket(outcome, session, now_s, peer)
                 return
-        self._dialer.pause(peer, now_s)
-        self._events.append(Unreachable(peer, outcome))
+        self._fail(peer, outcome, now_s)
 
     def _accept(self, now_s: float) -> None:
         while self._listener is not None and self._calls.refill(now_s) >= 1:
@@ -190,8 +212,8 @@ class PeerLinks:
         if link.announced is None and peer is not None and features is not None:
             for older in [other for other, known in self._open.items() if known.announced == peer]:
                 self._end(older, "the peer has connected again")
-            link.announced = peer
-            self._events.append(Connected(number, peer, features))
+            link.announced, link.is_direct = peer, self._is_direct(link)
+            self._events.append(Connected(number, peer, features, link.is_direct))
         self._events += (Received(number, message) for message in messages)
 
     def _end(self, number: int, reason: str | None) -> None:
@@ -199,11 +221,12 @@ class PeerLinks:
         link, now_s = self._open.pop(number), self._clock()
         self._ending[link] = now_s + LINGER_S
         link.drain(now_s)
-        if (peer := link.announced or link.dialled) is None:
-            return
-        self._dialer.pause(peer, now_s, now_s - link.started_s if link.announced else 0.0)
-        if reason is not None:
-            self._events.append(Disconnected(number, reason) if link.announced else Unreachable(peer, reason))
+        if link.announced is not None:
+            self._dialer.pause(link.announced, now_s, now_s - link.started_s)
+            if reason is not None:
+                self._events.append(Disconnected(number, reason))
+        elif link.dialled is not None and reason is not None:
+            self._fail(link.dialled, reason, now_s)
 
 
 def _source_of(host: str) -> str:

@@ -46,7 +46,7 @@ class PeerSocket:
         self.started_s = now_s
         self.announced: bytes | None = None
         """The peer's node id, once the host has been told of this connection."""
-        self.is_partner = False
+        self.is_partner = self.is_direct = False
         self._allowance = Bucket(_PER_SECOND, _AT_ONCE, now_s)
 
     def may_read(self, now_s: float) -> bool:

@@ -246,7 +246,8 @@ def test_a_failing_peer_never_makes_us_close_and_the_owner_still_can(misdeed, ta
     cluster.wait_for(Phase.FORCE_CLOSING)
 
 
-def test_strangers_get_few_connections_few_messages_and_little_time():
+def test_strangers_get_few_connections_few_messages_and_little_time(monkeypatch):
+    monkeypatch.setattr(peers, "STRANGER_MS", 5_000)
     cluster = Cluster().open()
     host, dropped = host_of(cluster.coordinator), set()
     take = host.take_actions

@@ -23,7 +23,7 @@ def hosting(host):
 
 
 def test_an_address_in_use_is_one_notice_and_the_host_runs_without_it(tmp_path):
-    host, notices = Mock(node_key=None, wanted=dict), []
+    host, notices = Mock(node_key=None, wanted=dict, announced=dict, partners=set), []
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         config = Config("coordinator", "a", "regtest", lightning_listen=address)
@@ -40,7 +40,10 @@ def test_an_address_in_use_is_one_notice_and_the_host_runs_without_it(tmp_path):
 
 
 def test_a_host_that_steps_down_stops_listening(tmp_path):
-    host, port = Mock(node_key=NodeKey(KEYS.lightning_key()), wanted=dict), free_port()
+    host, port = (
+        Mock(node_key=NodeKey(KEYS.lightning_key()), wanted=dict, announced=dict, partners=set),
+        free_port(),
+    )
     config = Config("coordinator", "a", "regtest", lightning_listen=f"127.0.0.1:{port}")
     party = SimpleNamespace(config=config, datadir=DataDir(tmp_path, "regtest"))
     with closing(ChannelHost(hosting(host), party, KEYS, Mock(), Mock())) as channels:

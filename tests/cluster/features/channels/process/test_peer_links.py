@@ -22,6 +22,7 @@ from cluster.features.channels.process import peer_links
 from cluster.features.channels.process.peer_links import MAX_HANDSHAKES, PeerLinks
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.process.config import parse_config, write_config
+from lightning.peer_addresses import Announced
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.messages import Error, Ignored, Ping, UpdateFee, Warn
 from lightning.wire.session import HANDSHAKE_S
@@ -35,6 +36,7 @@ class Side:
         self.id, self.port = key_of(name).point().to_bytes(), free_port()
         self.links = PeerLinks("regtest", key_of(name), socks, lambda: None, lambda: net.now_s)
         self.address, self.wanted, self.events = f"127.0.0.1:{self.port}", {}, []
+        self.announced = {}
 
     def of(self, kind):
         return [event for event in self.events if isinstance(event, kind)]
@@ -67,7 +69,7 @@ class Net:
 
     def turn(self):
         for side in self.sides:
-            side.links.want(side.wanted)
+            side.links.want(side.wanted, side.announced)
             side.events += side.links.events()
 
     def until(self, condition):
@@ -160,6 +162,16 @@ def test_only_the_proxy_resolves_a_name(net, monkeypatch, name):
         net.until(lambda: peer.of(Connected))
         net.assert_talks(peer)
     assert tor.asked == [f"{name}:9735"] and name not in resolved
+
+
+def test_a_peer_that_has_moved_is_found_at_a_signed_address_without_a_pause(net):
+    peer, other = net.side("peer"), net.side("other")
+    other.links.listen(other.address)
+    peer.wanted = {net.host.id: peer.address}
+    peer.announced = {net.host.id: Announced((other.address, net.host.address), is_direct=True)}
+    [connected] = net.until(lambda: peer.of(Connected))
+    [failure] = peer.of(Unreachable)
+    assert connected.peer == net.host.id and connected.is_direct and peer.address in failure.reason
 
 
 def test_a_proxy_that_is_down_is_named(net):
