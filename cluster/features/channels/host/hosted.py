@@ -252,6 +252,11 @@ class Hosted:
         books = self.wallet.context.books
         return books is not None and self.channel.proposal.book in books.headers(self.wallet.group)
 
+    def ping_if_quiet(self) -> bool:
+        """Return True while a connected peer has yet to show that it is still there."""
+        connection = self.connection
+        return connection is not None and connection.ping_if_quiet(self.wallet.context.now_ms)
+
     def amend(self, **changes: object) -> None:
         """Store the note with these fields changed, unless it is already stored so."""
         note = replace(self.note, **changes)

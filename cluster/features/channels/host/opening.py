@@ -7,7 +7,7 @@ from msgspec.structs import astuple, replace
 from cluster.features.channels.host import negotiation, proposals, signing
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Job
-from cluster.features.channels.host.peers import Connection, SignerNonces, Talk
+from cluster.features.channels.host.peers import PONG_MS, Connection, SignerNonces, Talk
 from cluster.features.channels.host.records import Opening
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from lightning.bolt3 import funding_script
@@ -87,7 +87,9 @@ def connect(hosted: Hosted) -> Job[Connection]:
         raise wallet.log.obstacle()
     yield from wait(lambda: hosted.connection or note.peer in wallet.peers.failures, CONNECT_MS)
     yield from wait(lambda: hosted.connection, REDIAL_MS)
-    if (connection := hosted.connection) is None:
+    # An opening uses up a book, even if the peer never answers.
+    yield from wait(lambda: not hosted.ping_if_quiet(), CONNECT_MS)
+    if (connection := hosted.connection) is None or hosted.is_peer_silent:
         raise unreachable(hosted)
     negotiation.check_alive(hosted, Talk(connection, hosted.id))
     if wallet.context.turn.now.wall_ms > _opening(hosted).until_ms:
@@ -97,14 +99,18 @@ def connect(hosted: Hosted) -> Job[Connection]:
 
 
 def unreachable(hosted: Hosted) -> Refusal:
-    """Return why there is no connection to a channel's peer."""
-    note = hosted.note
-    if not note.address:
-        return Refusal(
-            Trouble.PEER_UNREACHABLE, "the peer has not connected, and the host has no address for it"
-        )
+    """Return why a channel's peer cannot be spoken to."""
+    note, command = hosted.note, f"`assent channel address {hosted.id.hex()[:12]} HOST:PORT`"
+    if hosted.is_peer_silent:
+        silence = f"the peer is connected, but has not answered a ping within {PONG_MS // 1_000} s"
+        return Refusal(Trouble.PEER_UNREACHABLE, f"{silence}; check that it runs")
     reason = hosted.wallet.peers.failures.get(note.peer, "no answer")
+    if not note.address:
+        advice = f"ask it to, or give its address with {command}"
+        return Refusal(Trouble.PEER_UNREACHABLE, f"the peer has not connected ({reason}); {advice}")
     advice = "" if reason.endswith("?") else "; check that it runs, and its address and node id"
+    if note.funding is not None:
+        advice = f"{'' if reason.endswith('?') else ';'} check that it runs; if it has moved, run {command}"
     return Refusal(Trouble.PEER_UNREACHABLE, f"cannot reach the peer at {note.address}: {reason}{advice}")
 
 

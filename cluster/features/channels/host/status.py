@@ -168,8 +168,8 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
         return wallet.log.obstacle() if wallet.context.is_settled else None
     if hosted.note.mutual_tx and hosted.note.closing is None:
         return None if hosted.published else workers.publish.trouble
-    if talk is None:
-        is_known = hosted.note.peer in wallet.peers.failures or not hosted.note.address
+    if talk is None or hosted.is_peer_silent:
+        is_known = talk is not None or hosted.note.peer in wallet.peers.failures or not hosted.note.address
         return unreachable(hosted) if is_known else None
     if is_retried(hosted, talk) and hosted.close_errors <= 1:
         return None

@@ -113,7 +113,7 @@ def open_channels(wallet: WalletParts, state: State) -> list[Channel]:
 def why_later(wallet: WalletParts, channel_ids: Iterable[bytes]) -> Later:
     """Return why these open channels cannot carry a payment now."""
     for hosted in (wallet.channels[channel_id] for channel_id in channel_ids):
-        if hosted.connection is None:
+        if hosted.connection is None or hosted.is_peer_silent:
             return Later(PayTrouble.PEER_AWAY, unreachable(hosted).reason)
         if not hosted.takes_htlcs and (hindrances := ability_of(hosted.channel, hosted.facts).hindrances):
             return Later(PayTrouble.PEER_AWAY, f"{hindrances[0].why}; see `assent channel list`")
