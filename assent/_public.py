@@ -1,6 +1,7 @@
 """The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
 
 from assent._client.addresses.addresses import NewAddress
+from assent._client.books.channels import ChannelFunds
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.results import (
@@ -104,6 +105,7 @@ __all__ = [
     "ChannelPhase",
     "ChannelCondition",
     "ChannelEnding",
+    "ChannelFunds",
     "ChannelWarning",
     "ChannelWarningCode",
     "ChannelPayment",

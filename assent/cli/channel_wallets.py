@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 
+from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.channels.current_capacity import current_capacity
 from assent._client.channels.overview import channel_wallet_ids
 from assent._client.channels.stored_capacity import Capacity
@@ -19,7 +20,14 @@ from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 
-__all__ = ["capacities", "channel_wallets", "only_payer", "wallet_with_payment", "wallets_with_payments"]
+__all__ = [
+    "capacities",
+    "channel_wallets",
+    "in_other_channels",
+    "only_payer",
+    "wallet_with_payment",
+    "wallets_with_payments",
+]
 
 
 def only_payer(call: Call) -> str:
@@ -43,6 +51,14 @@ def capacities(synced: SyncedWallet, only: str) -> dict[str, Capacity | None]:
     """Return the figures of the channel wallet `only`, or of all if that is empty."""
     wanted = {name: known for name, known in synced.channel_wallets.items() if only in ("", name)}
     return {name: current_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
+
+
+def in_other_channels(synced: SyncedWallet) -> dict[str, ChannelFunds]:
+    """Return what is ours in the channels of the client's other wallets."""
+    own = synced.known.wallet.charter.name
+    others = {name: known for name, known in synced.channel_wallets.items() if name != own}
+    ledgers = _ledgers(synced.ledger.party, others)
+    return {name: funds for name, ledger in ledgers if (funds := channel_funds(ledger))}
 
 
 def wallets_with_payments(synced: SyncedWallet) -> list[str]:

@@ -43,6 +43,16 @@ CHANNEL_SCHEMAS = {
     "ChannelCondition": {"": "`ready`, or the main reason why a channel carries no payments now."},
     "ChannelEnding": {"": "The kind of transaction that spent a channel's funding coin."},
     "ChannelList": {"": "The channel wallets that a token may use.", "wallets": "The wallets, by name."},
+    "ChannelFunds": {
+        "": "What is ours in a wallet's channels.",
+        "opening_sats": "In channels whose funding needs more confirmations.",
+        "open_sats": "In open channels, with the reserves that cannot be sent.",
+        "in_flight_sats": "In our payments that may still fail.",
+        "closing_sats": "What has yet to return from channels that are closing, before the costs of their closes.",
+        "total_sats": "The sum of those four.",
+        "total_msat": "That sum without rounding.",
+        "as_of_ms": "When the host last showed these figures, in Unix milliseconds.",
+    },
     "ChannelMember": {
         "": "A member of a channel wallet, as the host sees it.",
         "name": "The node's name.",

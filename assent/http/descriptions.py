@@ -123,6 +123,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "unconfirmed_sats": "Coins that need more confirmations.",
         "frozen_sats": "Coins that the owner has frozen.",
         "in_swaps_sats": "Sent for Lightning invoices that are neither paid nor refunded.",
+        "in_channels": "What is ours in the wallet's channels, besides the coins. Null if no channel is known.",
         **_SYNC,
     },
     "BumpRequest": {"": "A higher fee.", "fee_rate": _FEE["fee_rate"], **_INTENT},

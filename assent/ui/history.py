@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.books.export import Period
+from assent._client.books.rows import RowKind
 from assent.ui.services import Service, ask
 from cluster.errors import ClusterError, PeerError
 from cluster.protocol.requests.wallet_payloads import (
@@ -53,6 +54,9 @@ _QUEUE_S = 5.0
 _KEEP_S = 600.0
 """How long the entries are reused although the overview is unchanged, since an old label may have changed."""
 
+_TRANSFERS = frozenset({RowKind.CHANNEL_OPEN, RowKind.CHANNEL_CLOSE})
+_NOT_PAYMENTS = _TRANSFERS | {RowKind.RECEIVED, RowKind.OVERPAID}
+
 _APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
 _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 
@@ -61,7 +65,7 @@ class Entry(Struct, frozen=True):
     """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
 
     `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what
-    came or went through channels, which is in neither `sats` nor the balance.
+    came or went through channels, which is in neither `sats` nor the balance, and `channel_fee_sats` what that cost.
     """
 
     at_s: int
@@ -79,10 +83,13 @@ class Entry(Struct, frozen=True):
     approvers: str = ""
     reason: str = ""
     channel_sats: int | None = None
+    channel_fee_sats: int = 0
 
     @property
     def direction(self) -> Direction:
-        """Whether money came in, went out, or did not move."""
+        """Whether money came in, went out, or did not move; "" if it only moved between coins and channels."""
+        if self.kind in _TRANSFERS:
+            return ""
         return (
             "unpaid"
             if self.unpaid_sats is not None
@@ -113,13 +120,14 @@ class History:
         """Return one page of the entries that match, newest first, and the sums of all that do."""
         loaded = self._load(name, stamp)
         found = search(loaded.entries, query, direction, period)
+        paid = [entry for entry in found if entry.direction]
         return {
             "entries": to_builtins(found[skip : skip + PAGE]),
             "count": len(found),
             "page_size": PAGE,
-            "received_sats": sum(entry.sats for entry in found if entry.sats > 0),
-            "sent_sats": -sum(entry.sats for entry in found if entry.sats < 0),
-            "fee_sats": sum(entry.fee_sats for entry in found),
+            "received_sats": sum(entry.sats for entry in paid if entry.sats > 0),
+            "sent_sats": -sum(entry.sats for entry in paid if entry.sats < 0),
+            "fee_sats": sum(entry.fee_sats + entry.channel_fee_sats for entry in found),
             "channel_received_sats": sum(max(0, entry.channel_sats or 0) for entry in found),
             "channel_sent_sats": -sum(min(0, entry.channel_sats or 0) for entry in found),
             "left_out": 0,
@@ -203,7 +211,10 @@ def entries_of(books: str) -> list[Entry]:
     except (csv.Error, KeyError, TypeError, ValueError):
         raise _malformed() from None
     if (
-        sum(abs(entry.sats) + abs(entry.channel_sats or 0) + entry.fee_sats for entry in entries)
+        sum(
+            abs(entry.sats) + abs(entry.channel_sats or 0) + entry.fee_sats + entry.channel_fee_sats
+            for entry in entries
+        )
         > _MOST_MOVED_SATS
     ):
         raise _malformed()
@@ -278,6 +289,7 @@ def _entry(row: dict[str, str]) -> Entry:
     def text(column: str) -> str:
         return _APOSTROPHES.sub("", row[column]) if "'" in row[column] else row[column]
 
+    msat = None if row["kind"] in _TRANSFERS else row.get("channel_msat")
     return Entry(
         at_s=int(datetime.fromisoformat(row["time"]).timestamp()) if row["time"] else 0,
         txid=text("txid"),
@@ -287,8 +299,9 @@ def _entry(row: dict[str, str]) -> Entry:
         balance_sats=_sats(row["balance"], -MAX_SATS),
         fee_sats=_sats(row["fee"] or "0"),
         unpaid_sats=_sats(row["unpaid_sats"]) if row["unpaid_sats"] else None,
-        payment_id="" if ":" in row["id"] or row["kind"] == "received" else text("id"),
-        channel_sats=_sats(str(int(msat) // 1000), -MAX_SATS) if (msat := row.get("channel_msat")) else None,
+        payment_id="" if ":" in row["id"] or row["kind"] in _NOT_PAYMENTS else text("id"),
+        channel_sats=_sats(str(int(msat) // 1000), -MAX_SATS) if msat else None,
+        channel_fee_sats=_sats(str((int(row.get("channel_fee_msat") or 0) + 500) // 1000)),
         name=text("name"),
         address=text("address"),
         note=text("note"),

@@ -115,7 +115,7 @@ class Position:
 
 
 class Positions:
-    """All channels of a channel wallet. `closing` has each transaction of a close with its channel, if that is known."""
+    """All channels of a channel wallet. `closing` has each transaction of a close with its channel, if known."""
 
     def __init__(self, ledger: Ledger) -> None:
         self.channels = [Position(account, ledger.book) for account in read_accounts(ledger).values()]

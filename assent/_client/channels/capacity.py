@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
+from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.listing import read_status
 from assent._client.channels.movable import movable
@@ -77,6 +78,7 @@ class CapacityWatch:
 
 def _store(wallet: SyncedWallet, status: Status) -> None:
     if status.refused is None:
+        store_accounts(wallet.ledger, status)
         figures = movable(status, group_of(wallet.known.wallet).w)
         store_capacity(wallet.ledger, figures.sendable_msat, figures.receivable_msat)
         keep_warnings(wallet, figures.warnings)

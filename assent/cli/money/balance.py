@@ -12,12 +12,14 @@ import click
 from msgspec.structs import asdict
 
 from assent._client import holdings
+from assent._client.books.channel_rows import TITLES
+from assent._client.books.channels import ChannelFunds
 from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
-from assent.cli.channel_wallets import capacities
+from assent.cli.channel_wallets import capacities, in_other_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
@@ -39,8 +41,8 @@ _CURRENT_S = 60
 def balance(call: Call, *, wallet: str) -> None:
     """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
-    It also shows what the channels can send and receive, as the running wallet service sees it, or else as a
-    command last has.
+    It also shows what is yours in channels, and what they can send and receive, as the running wallet service sees
+    it, or else as a command last has.
 
     \b
     Examples:
@@ -48,13 +50,14 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance --wallet savings --json
     """
     if (report := _relayed_report(call, wallet)) is not None:
-        _print_balance(call.output, report.balance, report.freshness, {})
+        _print_balance(call.output, report.balance, report.freshness, {}, {})
         return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
+        channels = capacities(synced, wallet)  # first, since the wallet service then stores newer figures
         funds, freshness = holdings.balance(synced), holdings.freshness(synced)
-        channels = capacities(synced, wallet)
-    _print_balance(call.output, funds, freshness, channels)
+        elsewhere = {} if wallet else in_other_channels(synced)
+    _print_balance(call.output, funds, freshness, channels, elsewhere)
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
@@ -66,15 +69,23 @@ def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> W
 
 
 def _print_balance(
-    output: Output, funds: Balance, freshness: Freshness, channels: Mapping[str, Capacity | None]
+    output: Output,
+    funds: Balance,
+    freshness: Freshness,
+    channels: Mapping[str, Capacity | None],
+    elsewhere: Mapping[str, ChannelFunds],
 ) -> None:
     sync_facts = _report_freshness(output, freshness)
-    if not sys.stdout.isatty() and (funds.reserved_sats or funds.frozen_sats or funds.in_swaps_sats):
-        output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
+    if not sys.stdout.isatty() and _parts(funds).keys() - {"available", "unconfirmed"}:
+        output.talk(_listed(_parts(funds)))
     facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
     for name, capacity in channels.items():
-        for line in map(output.amounts, _capacity_lines(name, capacity)):
+        held = _channel_parts(elsewhere.get(name))
+        owned = [f"wallet {name}, besides its coins: {_listed(held)}"] if held else []
+        for line in map(output.amounts, owned + _capacity_lines(name, capacity)):
             lines.append(line) if sys.stdout.isatty() else output.talk(line)
+    if elsewhere:
+        facts["in_other_wallets_channels"] = elsewhere
     output.give(
         {**facts, "channels": list(filter(None, channels.values()))} if channels else facts, "\n".join(lines)
     )
@@ -142,25 +153,27 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
         output.talk(f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING)
     facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
     parts = [_history_text(result)] if result.entries else []
-    if result.lightning:
-        facts["lightning"] = result.lightning
-        parts.append(_lightning_text(result.lightning))
+    if result.lightning or result.channel_changes:
+        facts |= {"lightning": result.lightning, "channel_changes": result.channel_changes}
+        parts.append(_lightning_text(result))
     output.give(facts, "\n\n".join(parts) or "nothing yet")
 
 
-def _lightning_text(entries: Sequence[LightningEntry]) -> str:
-    def notes(entry: LightningEntry) -> str:
+def _lightning_text(result: History) -> str:
+    def line(entry: LightningEntry) -> tuple[int, int, str, str]:
         fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
-        return _joined(fee, "" if entry.preimage else "(no receipt)", _quoted(entry.note))
+        excess = f"({msats(entry.overpaid_msat)} more than the invoice)" if entry.overpaid_msat else ""
+        notes = _joined(fee, excess, "" if entry.preimage else "(no receipt)", _quoted(entry.note))
+        return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes
 
+    changes = ((it.time, it.msat, it.channel, TITLES[it.kind]) for it in result.channel_changes)
+    lines = sorted((*changes, *map(line, result.lightning)), key=lambda cells: cells[0])
+    times_s, amounts_msat, ids, notes = zip(*lines, strict=True)
     return table(
-        ["TIME", *(f"{datetime.fromtimestamp(entry.time).astimezone():%Y-%m-%d %H:%M}" for entry in entries)],
-        [
-            "THROUGH CHANNELS",
-            *(("-" if entry.msat < 0 else "+") + msats(abs(entry.msat)) for entry in entries),
-        ],
-        ["ID", *((entry.payment or entry.payment_hash)[:12] for entry in entries)],
-        ["", *map(notes, entries)],
+        ["TIME", *(f"{datetime.fromtimestamp(time_s).astimezone():%Y-%m-%d %H:%M}" for time_s in times_s)],
+        ["THROUGH CHANNELS", *(("-" if msat < 0 else "+") + msats(abs(msat)) for msat in amounts_msat)],
+        ["ID", *(digits[:12] for digits in ids)],
+        ["", *notes],
     )
 
 
@@ -196,7 +209,26 @@ def _parts(funds: Balance) -> dict[str, int]:
         "frozen": funds.frozen_sats,
         "in swaps": funds.in_swaps_sats,
     }
-    return {"available": funds.available_sats} | {name: amount for name, amount in others.items() if amount}
+    parts = {"available": funds.available_sats} | {name: amount for name, amount in others.items() if amount}
+    if held := _channel_parts(funds.in_channels):
+        parts |= held | {"in all": sum(parts.values()) + sum(held.values())}
+    return parts
+
+
+def _channel_parts(funds: ChannelFunds | None) -> dict[str, int]:
+    if funds is None:
+        return {}
+    parts = {
+        "in channels that are opening": funds.opening_sats,
+        "in open channels": funds.open_sats,
+        "in Lightning payments under way": funds.in_flight_sats,
+        "in channels that are closing (before fees)": funds.closing_sats,
+    }
+    return {name: amount for name, amount in parts.items() if amount}
+
+
+def _listed(parts: Mapping[str, int]) -> str:
+    return ", ".join(f"{sats(amount)} {name}" for name, amount in parts.items())
 
 
 def _balance_text(output: Output, funds: Balance) -> str:
@@ -260,6 +292,8 @@ def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
 
 
 def _payees(entry: HistoryEntry) -> str:
+    if entry.channel_kind:
+        return TITLES[entry.channel_kind]
     if entry.payees > 1:
         total = f"{sats(entry.paid_sats)} to {entry.payees:,} payees"
         return f"{total}: {one_line(entry.payee)} and {entry.payees - 1:,} more"

@@ -7,7 +7,11 @@ import { abridged } from "./table.mjs";
 
 const isUnpaid = (entry) => entry.unpaid_sats !== null;
 const isByChannel = (entry) => typeof entry.channel_sats === "number";
-const moved = (entry) => entry.channel_sats ?? entry.sats;
+const isTransfer = (entry) => ["channel-open", "channel-close"].includes(entry.kind);
+const isCost = (entry) => entry.kind === "channel-fee";
+const feeOf = (entry) => entry.fee_sats + (entry.channel_fee_sats ?? 0);
+const moved = (entry) => (isCost(entry) ? -feeOf(entry) : (entry.channel_sats ?? entry.sats));
+const signOf = (entry) => (isTransfer(entry) || !moved(entry) ? "" : moved(entry) > 0 ? "+" : "−");
 const known = (key, fallback) => t(has(key) ? key : fallback);
 const kindOf = (entry) => known(`desk.kind.${entry.kind}`, "desk.kind.other");
 const when = (entry) => (entry.at_s ? moment(entry.at_s * 1000) : t("desk.entry.undated"));
@@ -26,16 +30,16 @@ export const totalsOf = (found) => [
 // A payment that has moved no money has no sign, so that it does not look like a debit.
 function sum(entry) {
   if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];
-  const sign = isHidden() || !moved(entry) ? "" : moved(entry) > 0 ? "+" : "−";
+  const sign = isHidden() ? "" : signOf(entry);
   return [
-    el("span", { class: moved(entry) > 0 && "gain" }, sign, hideable(Math.abs(moved(entry)))),
+    el("span", { class: signOf(entry) === "+" && "gain" }, sign, hideable(Math.abs(moved(entry)))),
     isByChannel(entry) && el("small", {}, t("desk.entry.in-channels")),
-    entry.fee_sats > 0 && el("small", {}, t("desk.entry.fee", { amount: hideable(entry.fee_sats) })),
+    feeOf(entry) > 0 && !isCost(entry) && el("small", {}, t("desk.entry.fee", { amount: hideable(feeOf(entry)) })),
   ];
 }
 
 function line(entry, open, hasBalance) {
-  const place = entry.address && abridged(entry.address), payee = entry.name ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
+  const place = entry.address && abridged(entry.address), payee = entry.name && !isTransfer(entry) ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
   const more = entry.note ? visible(entry.note) : payee !== place && place;
   return el("tr", { onclick: () => open(entry) },
     el("td", { class: "what" }, el("button", { type: "button", class: "bare" },
@@ -58,13 +62,13 @@ export function entryTable(app, wallet, entries, { hasBalance = false } = {}) {
 
 export function entry(app, { entry: shown }) {
   const said = (text) => text && el("bdi", {}, visible(text));
-  const lead = isUnpaid(shown) ? "unpaid" : isByChannel(shown) ? "by-channel" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
+  const lead = isUnpaid(shown) ? "unpaid" : isTransfer(shown) ? "transfer" : isByChannel(shown) ? "by-channel" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
   return {
     title: kindOf(shown),
     lead: t(`desk.entry.${lead}`),
     back: app.back,
     body: [card(
-      amount(shown.unpaid_sats ?? Math.abs(moved(shown)), { sign: moved(shown) > 0 ? "+" : moved(shown) < 0 ? "−" : "", mayHide: true }),
+      amount(shown.unpaid_sats ?? Math.abs(moved(shown)), { sign: signOf(shown), mayHide: true }),
       facts([
         [t("desk.column.status"), statusOf(shown)],
         [t("desk.column.date"), when(shown)],
