@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from lightning.gossip.loading import Loading
 from lightning.values import U16, U32, Bytes33, Value
 
 MAX_PUBLIC_CHANNELS = 100_000
 """About twice the channels of mainnet."""
 
-MAX_DOUBTS = 4_096
-DOUBT_S = 600
+MAX_RESULTS = 4_096
+DOUBT_S, SUCCESS_S = 600, 3_600
 NO_LIMIT_MSAT = 2**63 - 1
 
 
@@ -42,8 +43,8 @@ class Ends(NamedTuple):
     learned_s: int
 
 
-class Doubt(NamedTuple):
-    """The edge from `source` has lately failed to carry `msat`."""
+class Result(NamedTuple):
+    """The edge from `source` has lately carried `msat`, or failed to."""
 
     source: bytes
     msat: int
@@ -57,7 +58,11 @@ class Graph:
         self.channels: dict[int, Ends] = {}
         self.out_of: dict[bytes, dict[int, Edge]] = {}
         self.into: dict[bytes, dict[int, Edge]] = {}
-        self.doubts: dict[int, Doubt] = {}
+        self.doubts: dict[int, Result] = {}
+        self.successes: dict[int, Result] = {}
+        self.unlisted: frozenset[int] = frozenset()
+        """The channels that no peer lists any more. They have probably closed, and count as doubted."""
+        self.loading: Loading | None = None
         self.changed: set[int] = set()
 
     def add_channel(self, scid: int, one: bytes, other: bytes, now_s: int = 0) -> bool:
@@ -96,14 +101,22 @@ class Graph:
 
     def doubt(self, edge: Edge, msat: int, now_s: int) -> None:
         """Have all payments prefer other edges for a while, for `msat` or more. A doubt never rules one out."""
+        self.successes.pop(edge.scid, None)
         self.doubts.pop(edge.scid, None)
-        self.doubts[edge.scid] = Doubt(edge.source, msat, now_s + DOUBT_S)
-        self.drop_doubts(now_s)
+        self.doubts[edge.scid] = Result(edge.source, msat, now_s + DOUBT_S)
+        self.drop_results(now_s)
 
-    def drop_doubts(self, now_s: int) -> None:
-        """Forget the doubts that are over, and the oldest of too many."""
-        while self.doubts:
-            scid, oldest = next(iter(self.doubts.items()))
-            if oldest.until_s > now_s and len(self.doubts) <= MAX_DOUBTS:
-                return
-            del self.doubts[scid]
+    def note_success(self, edge: Edge, msat: int, now_s: int) -> None:
+        """Have all payments prefer an edge for a while, because it has carried `msat`."""
+        self.successes.pop(edge.scid, None)
+        self.successes[edge.scid] = Result(edge.source, msat, now_s + SUCCESS_S)
+        self.drop_results(now_s)
+
+    def drop_results(self, now_s: int) -> None:
+        """Forget the doubts and successes that are over, and the oldest of too many."""
+        for results in (self.doubts, self.successes):
+            while results:
+                scid, oldest = next(iter(results.items()))
+                if oldest.until_s > now_s and len(results) <= MAX_RESULTS:
+                    break
+                del results[scid]

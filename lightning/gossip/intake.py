@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from lightning.gossip.graph import Graph
+from lightning.gossip.loading import Loading
 from lightning.gossip.pulling import Pull
 from lightning.gossip.verifying import MAX_AHEAD_S, is_signed_by, is_stale, take_announcement, take_update
 from lightning.wire.features import GOSSIP_QUERIES, Features, chain_hash, offers
@@ -29,6 +30,9 @@ MAX_SPARE_BYTES = 256
 
 MAX_PULLS = 2
 PULL_EVERY_S = 3_600
+RESUME_S = 15
+"""The pause after an unfinished pull, in which another peer gets its turn. It doubles each time."""
+
 _RELAY_S = 600
 """How old an update may be when a peer passes it on."""
 
@@ -42,7 +46,11 @@ class _Source:
     queue: deque[ChannelAnnouncement | ChannelUpdate] = field(default_factory=deque)
     pull: Pull | None = None
     due_s: int = 0
+    resume_s: int = RESUME_S
     is_subscribed: bool = False
+    has_finished: bool = False
+    missing: int = 0
+    unlisted: frozenset[int] = frozenset()
 
 
 class Intake:
@@ -66,10 +74,13 @@ class Intake:
 
     def set_sources(self, connections: Mapping[int, tuple[bytes, Features]]) -> None:
         """Set the connections whose gossip we want, each with the peer's node id and features."""
+        has_changed = connections.keys() != self._sources.keys()
         self._sources = {
             number: self._sources.get(number) or _Source(peer, offers(features, GOSSIP_QUERIES))
             for number, (peer, features) in connections.items()
         }
+        if has_changed:
+            self._compare_lists()
 
     def take(self, number: int, message: Gossip, now_s: int) -> None:
         """Answer a query of any peer, or note what a source says. This verifies no signature."""
@@ -108,15 +119,31 @@ class Intake:
             elif source.answers_queries and now_s >= source.due_s and self._pulls() < MAX_PULLS:
                 source.pull = Pull(self._graph, self._chain, now_s)
                 self.outgoing.append((number, source.pull.first_query))
-        self._graph.drop_doubts(now_s)
+        self._graph.loading = self._loading()
+        self._graph.drop_results(now_s)
         self._sweep(now_s)
+
+    def _loading(self) -> Loading | None:
+        sources, known = self._sources.values(), len(self._graph.channels)
+        missing = [source.missing for source in sources if source.answers_queries and not source.has_finished]
+        return Loading(known, max(missing)) if any(missing) or (missing and not known) else None
+
+    def _compare_lists(self) -> None:
+        """Doubt what every connected peer's list lacks, so that none can turn payments away from another.
+
+        A list has no signatures, so it removes nothing. Lists that lack most of the graph say nothing about closes.
+        """
+        lists = [source.unlisted for source in self._sources.values() if source.answers_queries]
+        unlisted = min(lists, key=len).intersection(*lists) if lists else frozenset()
+        self._graph.unlisted = unlisted if 2 * len(unlisted) <= len(self._graph.channels) else frozenset()
 
     def _pulls(self) -> int:
         return sum(source.pull is not None for source in self._sources.values())
 
     def _go_on(self, number: int, source: _Source, pull: Pull, now_s: int) -> None:
-        if pull.is_done or pull.is_late(now_s):
-            source.pull, source.due_s = None, now_s + PULL_EVERY_S
+        source.missing = pull.missing or source.missing  # a resumed pull knows no number at first
+        if (pull.is_done and not source.queue) or pull.is_late(now_s):
+            self._end(source, pull, now_s)
             if not source.is_subscribed:
                 source.is_subscribed, first_s = True, max(0, pull.started_s - _RELAY_S)
                 self.outgoing.append(
@@ -125,11 +152,21 @@ class Intake:
         elif not source.queue and (query := pull.next_query(now_s)) is not None:
             self.outgoing.append((number, query))
 
+    def _end(self, source: _Source, pull: Pull, now_s: int) -> None:
+        source.pull, source.unlisted = None, pull.unlisted
+        if pull.is_done:
+            source.due_s, source.resume_s, source.has_finished = now_s + PULL_EVERY_S, RESUME_S, True
+        else:
+            source.due_s, source.resume_s = now_s + source.resume_s, min(2 * source.resume_s, PULL_EVERY_S)
+        self._compare_lists()
+
     def _verify(
         self, number: int, peer: bytes, said: ChannelAnnouncement | ChannelUpdate, now_s: int
     ) -> None:
         if isinstance(said, ChannelAnnouncement):
             take_announcement(self._graph, said, now_s)
+            if pull := self._sources[number].pull:
+                pull.take_channel(said.scid)
         elif not take_update(self._graph, said, now_s):
             # Another peer may have announced a false channel under the id of ours, which must not hide its terms.
             is_public = peer in self._graph.channels.get(said.scid, ())

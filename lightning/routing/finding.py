@@ -44,6 +44,11 @@ def find_routes(
     search = Search(PaymentGraph(graph, wish.payable, failed, wish.our_id))
     try:
         return _find(search, wish, hops, failed)
+    except NoRoute as fault:
+        if graph.loading is None or fault.lack is Lack.CAPACITY:
+            raise
+        reason = f"{fault}; {graph.loading.describe()}, so try again in a few minutes"
+        raise NoRoute(fault.lack, reason) from None
     finally:
         failed.work += search.work
 
@@ -64,8 +69,12 @@ def _find(search: Search, wish: Wish, hops: Sequence[FirstHop], failed: Failed) 
 
 
 def _usual_weights(wish: Wish) -> Weights:
-    """Count a block as 0.015 ppm, an edge as 0.1 sat and 10 ppm, and a recent failure as 100 sat and 1 %."""
-    return Weights(1.0, wish.msat * 15e-9, 100 + wish.msat * 1e-5, 100_000 + wish.msat * 1e-2)
+    """Count a block as 0.015 ppm, an edge as 0.1 sat and 10 ppm, and a recent failure as 100 sat and 1 %.
+
+    An untried edge may fail, and each attempt uses up locks of the book. That risk counts as 2.5 sat and 700 ppm.
+    """
+    msat = wish.msat
+    return Weights(1.0, msat * 15e-9, 100 + msat * 1e-5, 100_000 + msat * 1e-2, 2_500 + msat * 7e-4)
 
 
 def _check_capacity(wish: Wish, hops: Sequence[FirstHop], msat: int) -> None:
@@ -82,16 +91,17 @@ def _check_capacity(wish: Wish, hops: Sequence[FirstHop], msat: int) -> None:
 def _within_limits(
     routes: list[Route], search: Search, wish: Wish, hops: Sequence[FirstHop], guess: Guess
 ) -> list[Route]:
-    """If `routes` break a limit, search by that limit alone, and then by both."""
+    """If `routes` break a limit, search without the price of risk, then by that limit alone, and then by both."""
     if (fault := _fault(wish, routes)) is None:
         return routes
     mixed = Weights(1 / (wish.max_fee_msat + 1), 1 / max(1, wish.last_block - wish.final_expiry), 1e-2, 0.0)
-    for weights in (_CHEAP if fault.lack is Lack.FEE else _QUICK, mixed):
+    risky = _usual_weights(wish)._replace(untried=0.0)
+    for weights in (risky, _CHEAP, mixed) if fault.lack is Lack.FEE else (_QUICK, mixed):
         if not (split := Split(search, wish, hops, guess, weights)).run():
             break
         if (again := _fault(wish, split.routes)) is None:
             return split.routes
-        if weights is not mixed and again.lack is fault.lack:
+        if weights in (_CHEAP, _QUICK) and again.lack is fault.lack:
             raise again
     raise fault
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lightning.gossip.graph import Edge, Graph
-from lightning.gossip.verifying import edge_of, is_signed_by, take_update
+from lightning.gossip.verifying import edge_of, is_signed_by
 from lightning.onion.codes import BAD_ONION, NODE, Code, code_name
 from lightning.onion.failures import Failure, open_failure
 from lightning.routing.routes import Route
@@ -57,6 +57,7 @@ def learn(
         _avoid_route(graph, failed, route, now_s)
         return Lesson(False, False, "a node on the route gave a reason that cannot be read")
     name = code_name(failure.code)
+    note_carried(graph, route, failure.hop, now_s)
     if failure.hop == len(route.edges):
         return Lesson(not _may_retry(failed, route, failure), True, f"the payee answered {name}")
     edge = route.edges[failure.hop]
@@ -66,9 +67,15 @@ def learn(
         graph.doubt(edge, 0, now_s)
     elif failure.code == Code.TEMPORARY_CHANNEL_FAILURE:
         _limit(graph, failed, edge, route.amounts[failure.hop + 1], now_s)
-    elif not _correct(graph, failed, edge, failure, now_s):
+    elif not _correct(failed, edge, failure):
         _limit(graph, failed, edge, 0, now_s)
     return Lesson(False, False, f"node {edge.source.hex()[:16]} answered {name}")
+
+
+def note_carried(graph: Graph, route: Route, count: int, now_s: int) -> None:
+    """Remember that the first `count` edges of a route have carried its HTLC."""
+    for edge, msat in zip(route.edges[:count], route.amounts[1:], strict=False):
+        graph.note_success(edge, msat, now_s)
 
 
 def _may_retry(failed: Failed, route: Route, failure: Failure) -> bool:
@@ -97,7 +104,7 @@ def _limit(graph: Graph, failed: Failed, edge: Edge, msat: int, now_s: int) -> N
     graph.doubt(edge, msat, now_s)
 
 
-def _correct(graph: Graph, failed: Failed, edge: Edge, failure: Failure, now_s: int) -> bool:
+def _correct(failed: Failed, edge: Edge, failure: Failure) -> bool:
     """Take new terms from a failure. Return False if it has none that are signed, or the edge has had its chance."""
     key, update = (edge.source, edge.scid), _signed_update(failure.update, edge.source)
     if key in failed.corrected:
@@ -105,8 +112,7 @@ def _correct(graph: Graph, failed: Failed, edge: Edge, failure: Failure, now_s: 
         return _terms(failed.corrected[key]) != _terms(edge)
     if update is None:
         return False
-    if update.scid == edge.scid:
-        take_update(graph, update, now_s)
+    # It stays out of the graph, or a hop could give us a unique fee and recognise our later payments (BOLT 4).
     # The update of a hinted channel may name it by another id than the hint's alias.
     failed.corrected[key] = edge_of(update, edge.source, edge.target, edge.scid)
     return _terms(failed.corrected[key]) != _terms(edge)

@@ -38,8 +38,9 @@ class PaymentGraph:
         return _joined(self._graph.into.get(node), self._hints_into.get(node))
 
     def special(self, room: Room) -> set[int]:
-        """Return the short channel ids for which `current` and `is_doubted` must be asked."""
-        return {scid for _, scid in (*room, *self._corrected)} | self._graph.doubts.keys()
+        """Return the short channel ids for which `current`, `is_doubted` and `has_carried` must be asked."""
+        graph, own = self._graph, {scid for _, scid in (*room, *self._corrected)}
+        return own.union(graph.unlisted, graph.doubts, graph.successes)
 
     def current(self, listed: Edge, msat: int, room: Room) -> Edge | None:
         """Return an edge with its newest terms, or None if it cannot carry `msat`."""
@@ -49,9 +50,15 @@ class PaymentGraph:
         return edge if fits and edge.target == listed.target else None
 
     def is_doubted(self, edge: Edge, msat: int) -> bool:
-        """Return True if the edge has lately failed any payment with less than twice this amount."""
+        """Return True if the edge may have closed, or has lately failed with less than twice this amount."""
         doubt = self._graph.doubts.get(edge.scid)
-        return doubt is not None and doubt.source == edge.source and 2 * msat > doubt.msat
+        has_failed = doubt is not None and doubt.source == edge.source and 2 * msat > doubt.msat
+        return has_failed or edge.scid in self._graph.unlisted
+
+    def has_carried(self, edge: Edge, msat: int) -> bool:
+        """Return True if the edge has lately carried at least half this amount."""
+        success = self._graph.successes.get(edge.scid)
+        return success is not None and success.source == edge.source and msat <= 2 * success.msat
 
 
 def _joined(public: dict[int, Edge] | None, hinted: list[Edge] | None) -> Collection[Edge]:

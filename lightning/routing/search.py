@@ -37,6 +37,8 @@ class Weights(NamedTuple):
     block: float
     edge: float
     doubt: float
+    untried: float = 0.0
+    """The further cost of an edge that has not lately carried such an amount."""
 
 
 class _Side:
@@ -142,8 +144,9 @@ class _Run:
             side.costs,
             side.is_forward,
         )
-        (per_fee, per_block, per_edge, per_doubt), suspicion = weights, graph.suspicion
+        (per_fee, per_block, per_edge, per_doubt, per_untried), suspicion = weights, graph.suspicion
         per_ppm, least = per_fee * msat / 1e6, costs[node] + per_edge
+        usual = least + per_untried
         edges = graph.out_of(node) if is_forward else graph.into(node)
         side.looks += len(edges) + 4
         for listed in edges:
@@ -151,9 +154,12 @@ class _Run:
             if (known := costs.get(far, _NEVER)) <= least:
                 continue
             if listed.scid not in special:
-                edge, total = listed, least
+                if known <= usual:
+                    continue
+                edge, total = listed, usual
             elif (current := graph.current(listed, msat, self._room)) is not None:
-                edge, total = current, least + per_doubt * graph.is_doubted(current, msat)
+                edge, total = current, least if graph.has_carried(current, msat) else usual
+                total += per_doubt * graph.is_doubted(current, msat)
             else:
                 continue
             total += edge.base_msat * per_fee + edge.ppm * per_ppm + edge.delta * per_block

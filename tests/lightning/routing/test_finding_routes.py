@@ -151,7 +151,7 @@ def test_another_payments_failure_only_makes_an_edge_the_last_choice_for_a_while
         doubting.doubt(doubting.edge(node("a"), 2), MSAT, NOW_S)
     assert [vias(find(graph)), vias(find(graph, msat=1_000)), vias(find(alone))] == [["b"], ["a"], ["a"]]
     assert vias(find(graph, cap=0)) == ["a"]
-    graph.drop_doubts(NOW_S + DOUBT_S)
+    graph.drop_results(NOW_S + DOUBT_S)
     assert vias(find(graph)) == ["a"]
 
 

@@ -139,7 +139,7 @@ def test_we_ask_in_batches_for_what_we_lack_and_then_subscribe():
         *range(4, 3 + BATCH),
     ]
     assert not gossiped.hear()
-    assert asked(gossiped.hear(END)) == [3 + BATCH]
+    assert asked(gossiped.hear(END, now_s=NOW_S + 1)) == [3 + BATCH]
     assert [type(message) for message in gossiped.hear(END)] == [GossipTimestampFilter]
     assert not gossiped.hear(now_s=NOW_S + PULL_EVERY_S - 1)
     assert gossiped.hear(now_s=NOW_S + PULL_EVERY_S) == gossiped.first

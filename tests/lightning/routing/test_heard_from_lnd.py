@@ -70,9 +70,10 @@ def test_a_failure_is_read_and_its_update_applied(case, name, is_final, base_msa
         decode(bytes.fromhex(failure["route"]), Route),
         list(map(bytes.fromhex, failure["secrets"])),
     )
-    lesson = learn(graph, Failed(), route, secrets, bytes.fromhex(failure["reason"]), NOW_S)
+    lesson = learn(graph, failed := Failed(), route, secrets, bytes.fromhex(failure["reason"]), NOW_S)
     assert (lesson.text.split()[-1], lesson.is_final) == (name, is_final)
-    assert [edge.base_msat for edge in graph.out_of[PEER].values()] == [base_msat]
+    [edge] = graph.out_of[PEER].values()
+    assert (edge.base_msat, failed.corrected.get((PEER, edge.scid), edge).base_msat) == (1_000, base_msat)
 
 
 def test_a_part_is_read_and_keysend_has_no_secret():

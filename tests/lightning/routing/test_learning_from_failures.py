@@ -82,7 +82,7 @@ def test_a_signed_update_is_applied_once_for_each_payment(has_type):
     [first] = payment.routes()
     for _ in range(2):  # as for two parts that were sent together
         payment.fail(1, Code.FEE_INSUFFICIENT, new_fee(70, has_type=has_type), first)
-    assert payment.routes()[0].fee_msat == payment.graph.edge(node("a"), 2).base_msat == 70
+    assert payment.routes()[0].fee_msat == 70
     payment.fail(1, Code.FEE_INSUFFICIENT, new_fee(71, timestamp=NOW_S + 1))
     assert payment.goes_over("b")
 
@@ -93,9 +93,10 @@ def test_an_update_that_another_signed_changes_no_terms():
     assert (payment.graph.edge(node("a"), 2).base_msat, payment.goes_over("b")) == (0, True)
 
 
-def test_an_update_under_another_id_counts_only_for_this_payment():
+@pytest.mark.parametrize("scid", [2, 99])
+def test_terms_from_a_failure_serve_only_that_payment(scid):
     payment = Payment()
-    payment.fail(1, Code.FEE_INSUFFICIENT, new_fee(70, scid=99))
+    payment.fail(1, Code.FEE_INSUFFICIENT, new_fee(70, scid=scid))
     assert (payment.routes()[0].fee_msat, payment.graph.edge(node("a"), 2).base_msat) == (70, 0)
 
 
@@ -126,3 +127,12 @@ def test_a_node_that_blames_ever_new_edges_does_not_get_every_attempt():
         assert payment.goes_over("a")
         payment.fail(2, Code.UNKNOWN_NEXT_PEER)
     assert payment.goes_over("b")
+
+
+def test_only_the_edges_before_a_failure_count_as_having_carried_it():
+    payment = Payment()
+    [route] = payment.routes()
+    payment.fail(1, Code.TEMPORARY_CHANNEL_FAILURE, route=route)
+    assert list(payment.graph.successes) == [1]
+    payment.fail(0, Code.TEMPORARY_CHANNEL_FAILURE, route=route)
+    assert not payment.graph.successes

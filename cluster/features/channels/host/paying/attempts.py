@@ -12,7 +12,7 @@ from lightning.gossip.graph import Graph
 from lightning.invoices import Payable
 from lightning.log.state import Paying, State
 from lightning.log.updates import live_balances
-from lightning.routing.learning import Failed, learn
+from lightning.routing.learning import Failed, learn, note_carried
 from lightning.routing.routes import Route
 from lightning.values import Refusal
 
@@ -58,6 +58,11 @@ class Attempts:
                 if lesson.is_final:
                     advice = "the invoice may be paid, cancelled or expired, so ask for a new one"
                     raise Refusal(PayTrouble.REJECTED, f"{lesson.text}; {advice}")
+
+    def note_paid(self, graph: Graph, now_s: int) -> None:
+        """Remember the routes that have reached the payee."""
+        for route in (attempt.route for attempt in self.out.values() if not attempt.has_failed):
+            note_carried(graph, route, len(route.edges), now_s)
 
     def explained(self, reason: str) -> str:
         """Return `reason` with the last failure, if there was one."""

@@ -131,6 +131,9 @@ class Sending:
         if pending is not None and pending.preimage is None:
             pending.preimage = preimage
             self._teller.note(pending)
+            if (attempts := self._attempts.get(pending.id)) is not None:
+                context = self._wallet.context
+                attempts.note_paid(context.graph, context.turn.now.wall_ms // 1_000)
 
     def failed(self, htlc: Htlc, reason: bytes, code: int) -> None:
         """Keep the peer's reason until the HTLC leaves the state."""

@@ -44,6 +44,13 @@ def test_a_payment_costs_what_its_quote_says(world):
     assert world.peer.balances.ours_msat - before == end.sent_msat
 
 
+def test_a_route_that_has_paid_is_preferred_to_a_slightly_cheaper_one(world):
+    payee, (_, other) = behind(world, 1_000, 2_000)
+    world.pay_invoice(world.peer_invoice(SMALL_MSAT, payee)[0])
+    world.graph.set_edge(replace(other, base_msat=0))
+    assert world.quote(world.peer_invoice(SMALL_MSAT, payee)[0]).quote.fee_msat == 1_000
+
+
 def test_a_failed_edge_is_avoided(world):
     payee, (cheap, _) = behind(world, 10, 2_000)
     world.network.broken[cheap.scid] = Code.PERMANENT_CHANNEL_FAILURE
