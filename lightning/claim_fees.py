@@ -42,6 +42,11 @@ class Held(Value, frozen=True):
     steps: int = 0
     vout: int | None = None
 
+    @property
+    def is_remote_anchor(self) -> bool:
+        """True for a child that pays for a commitment of the peer."""
+        return self.kind is ClaimKind.ANCHOR and self.vout is not None
+
 
 def claimed_outputs(tx: Tx) -> list[Outpoint]:
     """Return what a claim spends besides wallet coins."""
@@ -66,11 +71,18 @@ class CoinDoubts(Struct, frozen=True):
 class Pricing:
     """The fees for one duty. `held` is the member's signed claim of this kind and HTLC, if it has one.
 
-    For an anchor, `parent_height` is the member's tip when it got the signed commitment.
+    For an anchor, `parent_height` is the member's tip when it got the signed commitment. For the anchor on a
+    commitment of the peer, `local` prices the child of ours.
     """
 
     def __init__(
-        self, duty: Duty, sight: Sight, held: Held | None, parent_height: int, doubts: CoinDoubts
+        self,
+        duty: Duty,
+        sight: Sight,
+        held: Held | None,
+        parent_height: int,
+        doubts: CoinDoubts,
+        local: Pricing | None = None,
     ) -> None:
         self.duty, self._sight, self._parent_height = duty, sight, parent_height
         self._used, self._refused = doubts.used, doubts.refused
@@ -78,9 +90,19 @@ class Pricing:
         held = held if held is not None and not outpoints.isdisjoint(claimed_outputs(held.tx)) else None
         self.held = held if held is not None and self._may_confirm(held.tx) else None
         # A claim that is rebuilt without an input keeps the limit that it had reached.
-        self.steps = (
+        self.steps: int = (
             0 if held is None or not duty.deadline else self._grown(held) if self.held else held.steps
         )
+        self._local = local
+        if local is not None:
+            # The peer's commitment may be in no mempool, so blocks without its child show nothing about fees.
+            self.steps, self._parent_height = local.steps, local._parent_height
+
+    @property
+    def is_wanted(self) -> bool:
+        """False for a commitment of the peer while the backend takes ours. The member still signs for others."""
+        parent = self.duty.parent
+        return self._local is None or (parent is not None and parent.inputs[0].outpoint in self._refused)
 
     def limit_sats(self, coins: int) -> int:
         """Return the highest fee that the member signs for a claim with this number of wallet coins."""
@@ -113,6 +135,8 @@ class Pricing:
         It never spends the `busy` coins of other claims. It spends the coins of signed payments only if the rest
         cannot pay.
         """
+        if not self.is_wanted:
+            return None
         return self._from_other_coins(busy) or self._at_bid(busy) or self._with_all_coins(busy)
 
     def _from_other_coins(self, busy: Collection[Outpoint]) -> Claim | None:
@@ -192,7 +216,7 @@ class Pricing:
         """Return True if the claim needs wallet coins now, and the confirmed, unused ones cannot pay for it."""
         is_used = self.held is not None and not self._used.isdisjoint(fee_coins_of(self.held.tx))
         is_needed = is_used or (self.duty.kind.needs_coins and self._bid_sats(1) is not None)
-        return is_needed and self._at_bid(self._used, is_anew=is_used) is None
+        return is_needed and self.is_wanted and self._at_bid(self._used, is_anew=is_used) is None
 
     def _may_confirm(self, tx: Tx) -> bool:
         claimed, coins = claimed_outputs(tx), {coin.outpoint for coin in self._sight.coins}
@@ -252,9 +276,9 @@ class Pricing:
         """Yield sets of coins, the preferred first. Small coins come first, so that large ones stay spendable."""
         usable = [coin for coin in self._sight.coins if coin.outpoint not in busy]
         usable.sort(key=lambda coin: (coin.sats, coin.outpoint))
-        if self.held is not None:
-            held = {spend.outpoint for spend in self.held.tx.inputs}
-            if again := [coin for coin in usable if coin.outpoint in held]:
+        # Only one commitment can confirm, so their children share coins, and leave the rest to other channels.
+        for held in filter(None, (self._local.held if self._local else None, self.held)):
+            if again := [coin for coin in usable if coin.outpoint in fee_coins_of(held.tx)]:
                 yield again
         for coins in ([coin for coin in usable if coin.outpoint not in self._used], usable):
             yield from ([coin] for coin in sorted(coins, key=lambda it: self._refused.get(it.outpoint, 0)))

@@ -1,4 +1,4 @@
-"""Builds the transactions that take a commitment's outputs to the wallet, or that pay for our commitment."""
+"""Builds the transactions that take a commitment's outputs to the wallet, or that pay for a commitment."""
 
 from __future__ import annotations
 
@@ -83,6 +83,11 @@ class Duty(Struct, frozen=True):
     def sources(self) -> tuple[Source, ...]:
         """All outputs that the claim spends, besides wallet coins."""
         return self.source, *self.more
+
+    @property
+    def is_remote_anchor(self) -> bool:
+        """True if it pays for a commitment of the peer, in place of ours."""
+        return self.kind is ClaimKind.ANCHOR and self.vout is not None
 
     @property
     def free_sats(self) -> int:

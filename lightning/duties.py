@@ -32,6 +32,9 @@ FINAL_DEPTH = 100
 FUNDING_WAIT_BLOCKS = 2_016
 """How long the peer's funding transaction may take (BOLT 2)."""
 
+_REMOTE_ANCHORS = 4
+"""The most commitments of the peer that get a child. Two can be live, and a member can be an entry behind."""
+
 
 class Reading(Struct, frozen=True):
     """What a spend of the funding coin is, and each of its outputs that we can take, now or later.
@@ -179,7 +182,7 @@ class Standing:
         incoming = [
             out.htlc for out in ours.htlcs if not out.htlc.is_ours and known and known.is_owed(out.htlc)
         ]
-        return list(_anchor_duty(self._group, self._channel, ours, incoming))
+        return list(_anchor_duties(self._group, self._channel, ours, incoming))
 
     def _is_resolved(self) -> bool:
         if self._closing is None or self._reading is None:
@@ -233,15 +236,14 @@ def our_commitment(channel: Channel, txid: bytes) -> Commitment | None:
 
 def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -> bool:
     """Return True if `tx`, which cost the wallet `leaving_sats`, is an anchor child that members may have signed."""
-    ours = our_commitment(channel, tx.inputs[0].txid)
     script = keys.closing_script(group, channel.proposal.closing_index)
-    if (
-        ours is None
-        or len(tx.inputs) > 1 + MAX_FEE_COINS
-        or [output.script for output in tx.outputs] != [script]
-    ):
+    if len(tx.inputs) > 1 + MAX_FEE_COINS or [output.script for output in tx.outputs] != [script]:
         return False
-    duties = _anchor_duty(group, channel, ours, [out.htlc for out in ours.htlcs if not out.htlc.is_ours])
+    duties = (
+        duty
+        for ours in our_commitments(channel)
+        for duty in _anchor_duties(group, channel, ours, [o.htlc for o in ours.htlcs if not o.htlc.is_ours])
+    )
     return any(duty.source.spend == tx.inputs[0] and leaving_sats <= most_fee_sats(duty) for duty in duties)
 
 
@@ -342,16 +344,32 @@ def _justice_duty(group: Group, channel: Channel, tx: Tx, height: int, secret: b
         yield from _sweep(channel, ClaimKind.JUSTICE, source, height + 1, height + terms.ours.limits.delay)
 
 
-def _anchor_duty(
+def _anchor_duties(
     group: Group, channel: Channel, ours: Commitment, incoming: Sequence[Htlc]
 ) -> Iterator[Duty]:
-    """Yield the duty to pay for our commitment. `incoming` are the peer's HTLCs in it that we can claim."""
+    """Yield the duty to pay for our commitment, and then for the peer's. `incoming` are the HTLCs that we can claim."""
     path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
     urgent_sats = sum(htlc.msat // 1000 for htlc in incoming)
     secured_sats = urgent_sats + sum(out.htlc.msat // 1000 for out in ours.htlcs if out.htlc.is_ours)
     secured_sats += sum(main.secured_sats for main in _delayed_duty(group, channel, ours.tx, ours.point, 0))
     deadline, parent = min((htlc.expiry for htlc in incoming), default=0), ours.tx.witnessed((bytes(64),))
     for source in _source(ours.tx, ours.trees.local_anchor, path, REPLACEABLE, None) if secured_sats else ():
-        yield Duty(
+        duty = Duty(
             channel.id, ClaimKind.ANCHOR, source, secured_sats, 0, deadline, parent, urgent_sats=urgent_sats
         )
+        yield duty
+        yield from _remote_anchor_duties(group, channel, duty)
+
+
+def _remote_anchor_duties(group: Group, channel: Channel, local: Duty) -> Iterator[Duty]:
+    """Yield the same duty for each live commitment of the peer, since any of them can keep ours out of mempools.
+
+    Each has the stake and the deadline of ours, even without the HTLC: the peer could replace it after the expiry.
+    """
+    path = keys.base_path(group, Role.PAYMENT, channel.proposal.index)
+    # The certified ones come first in `theirs`, so an entry that a fellow has made up displaces none of them.
+    slots = {theirs.number % _REMOTE_ANCHORS: theirs for theirs in reversed(channel.theirs)}
+    for slot, theirs in slots.items():
+        built = commitment.build(_terms(channel), theirs.balances, theirs.number, theirs.point, is_ours=False)
+        for source in _source(built.tx, built.trees.remote_anchor, path, REPLACEABLE, None):
+            yield replace(local, source=source, parent=built.tx.witnessed((bytes(64),)), vout=slot)

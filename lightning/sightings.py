@@ -139,7 +139,8 @@ class Sight(Struct, frozen=True):
 
     `traces` holds the channels that are scanned up to `tip`. `conflicts` has, by channel id, the height of a
     transaction that spent an input of our funding transaction in its place. `refused` has the coins of claims that
-    the backend did not take, each with the tip at which that last happened.
+    the backend did not take, each with the tip at which that last happened. It also has the funding coin of
+    a channel while the backend takes no commitment of ours.
     """
 
     tip: int

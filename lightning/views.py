@@ -106,7 +106,10 @@ class Claim(Value, frozen=True):
     point: Bytes33 | None = None
     """On our commitment, the per-commitment point. It lets a member that lacks the commitment find the outputs."""
     vout: U16 | None = None
-    """For the kinds of which a channel has one claim for each HTLC, that HTLC's output in the commitment."""
+    """For the kinds of which a channel has one claim for each HTLC, that HTLC's output in the commitment.
+
+    For our anchor on a commitment of the peer, it tells that commitment from the peer's other live ones.
+    """
     htlcs: Annotated[tuple[HtlcClue, ...], Meta(max_length=MAX_HTLCS)] = ()
     """The HTLC outputs that it spends."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
@@ -22,6 +22,7 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.protocol.machine.step import Now
+from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import fee_coins_of
 from lightning.sightings import Sight, WalletCoin
@@ -236,15 +237,36 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
         taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
         offered = [tx for tx in wanted[key] if tx.txid() not in taken]
         failures = _offer_all(source, offered)
-        for tx in offered:
-            for coin in fee_coins_of(tx):
-                if tx.txid() in failures:
-                    followed.refused[coin] = tip.height
-                else:
-                    followed.refused.pop(coin, None)
-        failure = next(reversed(failures.values()), "")
+        remote = {held.tx.txid() for held in work.held.get(key, ()) if held.is_remote_anchor}
+        _note_refusals(followed.refused, offered, failures.keys(), remote, tip.height)
+        failure = next((why for txid, why in reversed(failures.items()) if txid not in remote), "")
         offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, failure)
     return len(due) > 1
+
+
+def _note_refusals(
+    refused: dict[Outpoint, int],
+    offered: Sequence[Tx],
+    failed: Container[bytes],
+    remote: Container[bytes],
+    height: int,
+) -> None:
+    """Note the coins of refused claims, and the funding coin if no commitment of ours was taken.
+
+    Bitcoin Core gives no reason over P2P, so any refusal may be a conflict with a commitment of the peer. `remote`
+    are the children for those. A child whose parent has lost to a rival shows nothing about its coins.
+    """
+    taken = [tx for tx in offered if tx.txid() not in failed]
+    is_ours_refused = any(map(is_marked, offered)) and not any(map(is_marked, taken))
+    has_rival = any(tx.txid() in remote for tx in taken)
+    for tx in (tx for tx in offered if tx.txid() in failed):
+        if is_marked(tx):
+            refused[tx.inputs[0].outpoint] = height
+        elif not has_rival and (is_ours_refused or tx.txid() not in remote):
+            refused.update(dict.fromkeys(fee_coins_of(tx), height))
+    for tx in taken:
+        for coin in [tx.inputs[0].outpoint] if is_marked(tx) else fee_coins_of(tx):
+            refused.pop(coin, None)
 
 
 def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, str]:

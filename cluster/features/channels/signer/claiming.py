@@ -222,7 +222,7 @@ class Claiming:
         )
 
     def recognises(self, spent: Spent, turn: Turn) -> bool:
-        """Return True if a confirmed spend of wallet coins only paid for our commitment or its second level."""
+        """Return True if a confirmed spend of wallet coins only paid for a commitment or our second level."""
         if spent.txid in self._children:
             return True
         try:

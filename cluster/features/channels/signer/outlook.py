@@ -18,7 +18,7 @@ from lightning.log.state import Channel, Stage
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
-from lightning.views import ChannelView, Claim
+from lightning.views import ChannelView, Claim, ClaimKind
 
 AT_RISK = "channel-at-risk"
 """The code of the alarm for what keeps this member from watching or closing a channel."""
@@ -67,7 +67,7 @@ class Outlook:
                 self._standings[channel.id] = Standing(
                     membership.group, channel, sight, published, points.get(channel.id), knowledge
                 )
-        self._pricings = {key: list(map(self._pricing, it.duties())) for key, it in self._standings.items()}
+        self._pricings = {key: self._priced(it.duties()) for key, it in self._standings.items()}
 
     def covers(self, channel_id: bytes) -> bool:
         """Return True if the chain is scanned for this channel."""
@@ -92,7 +92,7 @@ class Outlook:
 
     def proposal(self, pricing: Pricing) -> Claim | None:
         """Return the claim that the member wants signed now for one of its duties, or None."""
-        return next(claim for priced, claim in self._proposals if priced is pricing)
+        return next((claim for priced, claim in self._proposals if priced is pricing), None)
 
     def coins_kept_from(self, duty: Duty) -> set[Outpoint]:
         """Return the coins of more urgent claims. A leader could else spend them on another claim in each block."""
@@ -141,12 +141,16 @@ class Outlook:
         facts = self._facts if states_facts else ()
         return OnChainReport(tip, feerate, self._views, facts, self._claims, self._warnings)
 
-    def _pricing(self, duty: Duty) -> Pricing:
+    def _priced(self, duties: Sequence[Duty]) -> list[Pricing]:
+        own = [self._pricing(duty) for duty in duties if not duty.is_remote_anchor]
+        return own + [self._pricing(duty, own[0]) for duty in duties if duty.is_remote_anchor]
+
+    def _pricing(self, duty: Duty, local: Pricing | None = None) -> Pricing:
         held = self._held.get(duty.channel, ())
         claim = next((item for item in held if (item.kind, item.vout) == (duty.kind, duty.vout)), None)
         published = (item for item in held if item.kind is None)
         parents = [item.height for item in published if item.tx.txid() == duty.source.spend.txid]
-        return Pricing(duty, self.sight, claim, min(parents, default=0), self._doubts)
+        return Pricing(duty, self.sight, claim, min(parents, default=0), self._doubts, local)
 
     @cached_property
     def _views(self) -> tuple[ChannelView, ...]:
@@ -179,14 +183,14 @@ class Outlook:
 
     @cached_property
     def _proposals(self) -> list[tuple[Pricing, Claim | None]]:
-        """Each duty and its claim, the most urgent first. No two share a coin, or they would replace each other."""
-        pricings = [pricing for listed in self._pricings.values() for pricing in listed]
+        """Each wanted duty and its claim, the most urgent first. No two that can both confirm share a coin."""
+        pricings = [pricing for listed in self._pricings.values() for pricing in listed if pricing.is_wanted]
         pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
         users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
         proposals = []
         for pricing in pricings:
             duty, urgency = pricing.duty, self._urgency(pricing.duty)
-            busy = {outpoint: user for outpoint, user in users.items() if user is not duty}
+            busy = {outpoint: user for outpoint, user in users.items() if _can_both_confirm(user, duty)}
             claim = pricing.propose(busy)
             if claim is None and duty.kind.needs_coins:  # a less urgent claim does not keep the last coin
                 claim = pricing.propose({c for c, user in busy.items() if self._urgency(user) <= urgency})
@@ -220,6 +224,11 @@ class Outlook:
                     f"{name}: no confirmed, unused coin can pay for its forced close; fund the channel wallet"
                 )
         return tuple(warnings)
+
+
+def _can_both_confirm(one: Duty, other: Duty) -> bool:
+    are_rivals = one.channel == other.channel and one.kind is other.kind is ClaimKind.ANCHOR
+    return one is not other and not are_rivals
 
 
 def _published(membership: Membership, channel: Channel, held: Sequence[Held]) -> list[Tx]:

@@ -42,12 +42,12 @@ def check_current(membership: Membership, channel_id: bytes) -> None:
 
 
 def without_revoked(membership: Membership, channel_id: bytes, held: Sequence[Held]) -> tuple[Held, ...]:
-    """Return a channel's held transactions, less our revoked commitments and the children that pay for them."""
+    """Return a channel's held transactions, less our revoked commitments and the children signed for them."""
     channel, proof = membership.channel(channel_id), membership.revocations.get(channel_id)
     if channel is None or proof is None:
         return tuple(held)
     revoked = {item.tx.txid() for item in held if item.kind is None and is_revoked(channel, proof, item.tx)}
-    kept = (item for item in held if item.tx.txid() not in revoked)
+    kept = (it for it in held if it.tx.txid() not in revoked and not (revoked and it.is_remote_anchor))
     return tuple(it for it in kept if it.kind is not ClaimKind.ANCHOR or it.tx.inputs[0].txid not in revoked)
 
 
