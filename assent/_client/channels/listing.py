@@ -21,6 +21,7 @@ from cluster.features.channels.protocol.requests import HostedChannel, Phase, St
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader
+from lightning.gossip.loading import Loading
 from lightning.log.certificates import check_certified
 from lightning.log.state import Channel as CertifiedChannel
 from lightning.log.state import Stage
@@ -67,6 +68,7 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     """A channel wallet with its channels. Peers reach it as `node_id` at `listens`, unless that is "".
 
     `height` is the host's view of the chain's tip, and `log_height` the length of the certified log.
+    `graph_loading` is set while the host downloads the public channels.
     """
 
     wallet: str
@@ -84,6 +86,7 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     sendable_msat: int = 0
     receivable_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
+    graph_loading: Loading | None = None
 
 
 def read_status(wallet: Wallet, payload: bytes) -> Status:
@@ -129,6 +132,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         may_be_hostile=group.f,
         height=status.tip,
         log_height=status.state.height,
+        graph_loading=status.graph_loading,
         members=tuple(
             ChannelMember(roster.name_of(identity), index in status.awake, one_line(troubles.get(index, "")))
             for index, identity in enumerate(group.members)

@@ -50,6 +50,8 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     )
     yield f"  can send {sats(listing.sendable_msat // 1000)} and receive {sats(listing.receivable_msat // 1000)}"
     yield from (f"    {warning.message}" for warning in listing.warnings)
+    if listing.graph_loading is not None:
+        yield f"    {listing.graph_loading.describe()}, so a payment may find no route yet"
     yield f"  dealing key: {listing.dealing_key}"
     yield f"  unused books: {len(listing.books)}" + (
         "" if listing.books else "; make one with `assent channel deal`"

@@ -53,6 +53,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         state=records.state,
         certificate=records.certificate,
         listens=context.listens,
+        graph_loading=context.graph.loading,
         tip=members.tip(),
         feerate=members.feerate(),
         exit_rate=members.exit_rate(),

@@ -15,6 +15,7 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.reports import Dealers
 from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.book import BookHeader
+from lightning.gossip.loading import Loading
 from lightning.log.state import State
 from lightning.log.steps import Certificate
 from lightning.revocation import STATE_OLD
@@ -171,6 +172,7 @@ class Status(Value, frozen=True):
     book_bytes: U63 = 0
     addresses: SignedAddresses = ()
     refused: Refused | None = None
+    graph_loading: Annotated[Loading | None, SINCE_14] = None
     settlements: Annotated[tuple[Settlement, ...], Meta(max_length=MAX_SHOWN), SINCE_14] = ()
     exit_rate: Annotated[U63, SINCE_14] = 0
     """The members' fee rate for exits, in sat per 1,000 vB. A host that sends it also takes `TryChannel`."""
