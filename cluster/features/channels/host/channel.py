@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.features.channels.host import closing, exits, opening, sending, updates
+from cluster.features.channels.host import close_status, closing, exits, opening, sending, updates
 from cluster.features.channels.host.failures import FailureGate
 from cluster.features.channels.host.filling import htlc_facts
 from cluster.features.channels.host.hosted import Hosted
@@ -61,9 +61,13 @@ class ChannelWorkers:
             return
         funding = None if channel.terms is None else (channel.terms.txid, channel.terms.vout)
         hosted.amend(view=wallet.members.view(hosted.id) or note.view, funding=funding, ended=None)
+        close_status.note_signed(hosted)
         for name, request in (("closing", note.closing), ("forcing", note.forcing)):
             if request is not None and wallet.context.turn.now.wall_ms > request.until_ms:
-                expired = Refusal(Trouble.EXPIRED, "the request to close expired unanswered; ask again")
+                expired = Refusal(
+                    Trouble.EXPIRED,
+                    "the request to close expired unanswered; run `assent channel close` again",
+                )
                 hosted.amend(trouble=shown(expired), **{name: None})
 
     def _choose(self) -> Action | None:

@@ -13,8 +13,10 @@ from cluster.features.channels.host.peers import SignerNonces, Talk
 from cluster.features.channels.host.records import Closing
 from cluster.features.channels.host.rounds import ROUND_MS
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
+from cluster.features.channels.protocol.closes import is_left_to_peer
 from cluster.features.channels.protocol.orders import AskClose, Done, Place, SignClose
 from cluster.protocol.messages.types import SignedMessage
+from lightning.bolt3.tx import Tx
 from lightning.keys import closing_script
 from lightning.log import mutual
 from lightning.log.closing_duty import CLOSE_WEIGHT, max_close_fee_sats
@@ -31,8 +33,11 @@ _FIRST_RETRY_MS, _MAX_DOUBLINGS = 2_000, 8
 _LAG_BLOCKS = 2
 """How far the members' tip may be behind the peer's."""
 
-_KEY_HASH_SCRIPT_BYTES = 22
-_KEY_HASH_DUST_SATS, _WITNESS_DUST_SATS = 294, 330
+ANSWER_MS, _MAX_ANSWER_DOUBLINGS = 30_000, 6
+"""How long the peer has to answer our first `shutdown` or offer. Each further connection gets twice as long."""
+
+_LND_DUST_SATS = 354
+_OP_RETURN = b"\x6a"
 
 
 def approval_due(hosted: Hosted) -> Action | None:
@@ -51,13 +56,26 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not close.has_sent_shutdown:
         is_wanted = closing or note.is_shut_down or closes_by_itself(hosted)
         return partial(_shut_down, hosted, talk) if is_wanted else None
-    if close.their_script is None or close.offer is not None:
-        return None
+    now_ms, attempts = hosted.wallet.context.now_ms, hosted.close
+    if close.their_script is None or close.offer:
+        wait_ms = ANSWER_MS << min(attempts.unanswered, _MAX_ANSWER_DOUBLINGS)
+        is_late = now_ms >= close.asked_at_ms + wait_ms and (closing is not None or not note.mutual_tx)
+        return partial(_start_over, hosted, talk) if is_late else None
     if closing is not None:
         return partial(_offer, hosted, talk, close.their_script, closing.fee_sats, closing.request)
     if closes_by_itself(hosted) and not note.paid_sats and (fee_sats := _own_fee_sats(hosted)):
         return partial(_offer_unasked, hosted, talk, close.their_script, fee_sats)
+    # Members cannot verify a `shutdown`, so an offer without a request would let any host make us pay for a close.
+    if attempts.idle_since_ms is None:
+        attempts.idle_since_ms = now_ms
     return None
+
+
+def _start_over(hosted: Hosted, talk: Talk) -> None:
+    """Reconnect. An offer uses up the peer's closee nonce, and only its signature or a new `shutdown` brings another."""
+    hosted.close.unanswered += 1
+    hosted.close.warning = talk.warning
+    talk.connection.hang_up()
 
 
 def closes_by_itself(hosted: Hosted) -> bool:
@@ -102,6 +120,10 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
         raise Violation("the peer offered a close before both sides sent shutdown")
     _check_script(hosted, message.closer_script)
     yield from hosted.wallet.context.wait(lambda: mutual.is_quiet(hosted.channel), ROUND_MS)
+    if message.fee_sats > (their_sats := _their_sats(hosted)):
+        # Eclair makes such offers. Nothing is signed, and an offer of ours can still close the channel.
+        text = f"the fee of {message.fee_sats} sat is above your balance of {their_sats} sat"
+        return talk.send(wire.Warn(talk.channel_id, text.encode()))
     if (nonces := close.our_nonces) is None:
         return talk.connection.hang_up()
     label, offer, session = _read_offer(hosted, message, nonces)
@@ -110,8 +132,7 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
     except Refusal:
         talk.connection.hang_up()
         raise
-    # The peer broadcasts its own offers. Further ones would fill the disk, and late ones displace a close of ours.
-    if not hosted.note.mutual_tx and offer.locktime <= hosted.wallet.members.tip() + _LAG_BLOCKS:
+    if _is_worth_keeping(hosted, session.tx):
         hosted.amend(mutual_tx=session.signed(psig, offer.peer_psig or b"").to_bytes())
     close.their_script = message.closer_script
     try:
@@ -124,24 +145,50 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
 
 def take_signature(hosted: Hosted, talk: Talk, message: wire.ClosingSig) -> None:
     """Complete our offer with the peer's signature, and store it for publishing."""
-    if talk.close.offer is None:
+    if not talk.close.offer:
         raise Violation("the peer signed a close that we did not offer")
-    session, psig = talk.close.offer
     sent = message.closer_and_closee, message.closer_only, message.closee_only
-    theirs = next((each for each in sent if each and session.funding.verify_peer(each)), None)
-    if theirs is None:
+    signed = (
+        session.signed(psig, theirs)
+        for session, psig in talk.close.offer
+        for theirs in sent
+        if theirs and session.funding.verify_peer(theirs)
+    )
+    if (tx := next(signed, None)) is None:
         raise Violation("the peer's signature does not fit our offer to close", Tag.MUTUAL_VALUE)
-    tx, closing = session.signed(psig, theirs), hosted.note.closing
-    fee_sats = talk.close.fee_sats
+    closing, fee_sats = hosted.note.closing, talk.close.fee_sats
     is_answered = closing is None or closing.fee_sats <= fee_sats
     hosted.amend(mutual_tx=tx.to_bytes(), paid_sats=fee_sats, closing=None if is_answered else closing)
-    talk.close.offer, talk.close.their_nonce = None, message.next_closee_nonce or b""
+    talk.close.offer, talk.close.their_nonce = (), message.next_closee_nonce or b""
+    hosted.close.unsigned_offers -= 1
+    hosted.close.unanswered, hosted.close.warning = 0, None
 
 
-def can_offer(hosted: Hosted) -> bool:
-    """Return True if we own enough to pay any fee. Otherwise only the peer can make an offer."""
-    channel = hosted.channel
-    return channel.ours[-1].balances.ours_msat // 1000 >= terms_of(channel).ours.limits.dust_sats
+def signed_fee_sats(hosted: Hosted) -> int:
+    """Return the fee of the stored mutual close."""
+    return hosted.note.sats - sum(output.sats for output in Tx.parse(hosted.note.mutual_tx).outputs)
+
+
+def _is_worth_keeping(hosted: Hosted, tx: Tx) -> bool:
+    """Return True if the members should broadcast this offer of the peer.
+
+    One that cannot be mined now must displace no close, and one for each further satoshi would fill the disk.
+    """
+    if tx.locktime > hosted.wallet.members.tip() + _LAG_BLOCKS:
+        return False
+    if not hosted.note.mutual_tx:
+        return True
+    has_dust = any(output.sats < _dust_sats(output.script) for output in tx.outputs)
+    return not has_dust and 4 * tx.fee_sats() > 5 * signed_fee_sats(hosted)
+
+
+def _dust_sats(script: bytes) -> int:
+    """Return the least amount that nodes relay to a closing script (BOLT 3, "Dust Limits")."""
+    return 0 if script.startswith(_OP_RETURN) else 3 * (len(script) + 76)
+
+
+def _their_sats(hosted: Hosted) -> int:
+    return hosted.channel.ours[-1].balances.theirs_msat // 1000
 
 
 def _approve(hosted: Hosted, closing: Closing) -> Job[None]:
@@ -181,7 +228,7 @@ def _shut_down(hosted: Hosted, talk: Talk) -> Job[None]:
     nonce = yield from _new_closee_nonce(hosted, talk)
     hosted.amend(is_shut_down=True)
     talk.send(wire.Shutdown(talk.channel_id, _our_script(hosted), nonce))
-    talk.close.has_sent_shutdown = True
+    talk.close.has_sent_shutdown, talk.close.asked_at_ms = True, hosted.wallet.context.now_ms
 
 
 def _own_fee_sats(hosted: Hosted) -> int:
@@ -203,24 +250,41 @@ def _offer_unasked(hosted: Hosted, talk: Talk, their_script: bytes, fee_sats: in
 def _offer(
     hosted: Hosted, talk: Talk, their_script: bytes, fee_sats: int, request: SignedMessage | None
 ) -> Job[None]:
-    wallet, channel = hosted.wallet, hosted.channel
-    if not can_offer(hosted):
+    wallet, channel, close = hosted.wallet, hosted.channel, talk.close
+    if is_left_to_peer(channel, fee_sats):
         return hosted.amend(closing=None)
-    if not talk.close.their_nonce:
+    if not close.their_nonce:
         return talk.connection.hang_up()
-    their_sats = channel.ours[-1].balances.theirs_msat // 1000
-    has_their_output = their_sats >= terms_of(channel).theirs.limits.dust_sats
-    offer = Offer(fee_sats, 0, their_script, has_their_output, talk.close.their_nonce)
-    nonces = yield from signing.fresh_nonces(hosted, Place.CLOSER)
-    session = mutual.close_session(wallet.group, channel, offer, nonces.ids, nonces.sums)
-    psig = yield from _sign(hosted, offer, session, nonces, request)
-    # lnd drops its output below its dust limit, yet names the signature by the dust limit of its script.
-    is_key_hash = len(their_script) == _KEY_HASH_SCRIPT_BYTES
-    is_dust = their_sats < (_KEY_HASH_DUST_SATS if is_key_hash else _WITNESS_DUST_SATS)
-    message = wire.ClosingComplete(talk.channel_id, _our_script(hosted), their_script, offer.fee_sats, 0)
-    signed = psig, session.funding.our_nonce
-    talk.send(replace(message, closer_only=signed) if is_dust else replace(message, closer_and_closee=signed))
-    talk.close.offer, talk.close.fee_sats = (session, psig), offer.fee_sats
+    if close.their_nonce in hosted.close.used_nonces:
+        raise Violation(
+            "the peer sent a closing nonce again, and a second signature with it would reveal its key"
+        )
+    message = wire.ClosingComplete(talk.channel_id, _our_script(hosted), their_script, fee_sats, 0)
+    versions = []
+    for label, has_their_output in _versions(hosted, their_script).items():
+        # Each version has new nonces of ours. The peer signs only one version, so it too uses its nonce once.
+        nonces = yield from signing.fresh_nonces(hosted, Place.CLOSER)
+        offer = Offer(fee_sats, 0, their_script, has_their_output, close.their_nonce)
+        session = mutual.close_session(wallet.group, channel, offer, nonces.ids, nonces.sums)
+        psig = yield from _sign(hosted, offer, session, nonces, request)
+        message = replace(message, **{label: (psig, session.funding.our_nonce)})
+        versions.append((session, psig))
+    talk.send(message)
+    hosted.close.used_nonces.append(close.their_nonce)
+    hosted.close.unsigned_offers += 1
+    close.offer, close.fee_sats, close.asked_at_ms = tuple(versions), fee_sats, wallet.context.now_ms
+    talk.warning = None
+
+
+def _versions(hosted: Hosted, their_script: bytes) -> dict[str, bool]:
+    """Return the names of the signatures that BOLT 2 demands, and whether each transaction pays the peer."""
+    their_sats, limit_sats = _their_sats(hosted), terms_of(hosted.channel).theirs.limits.dust_sats
+    if their_sats < _dust_sats(their_script):
+        return {"closer_only": False}
+    # lnd names the signature by its script's dust limit, yet drops its output below its channel's. Other peers may
+    # have the same limit, so an offer that is not signed is followed by one of the other shape.
+    is_like_lnd = (limit_sats == _LND_DUST_SATS) == (hosted.close.unsigned_offers % 2 == 0)
+    return {"closer_and_closee": their_sats >= limit_sats or not is_like_lnd, "closer_only": False}
 
 
 def _read_offer(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -89,6 +90,23 @@ class WalletParts:
 
 
 @dataclass(slots=True)
+class CloseAttempts:
+    """How a channel's close has fared in this run, over all connections."""
+
+    unanswered: int = 0
+    """How many connections we have ended for lack of an answer, since the last answer or request."""
+    warning: Refusal | None = None
+    """The peer's warning on the last of them."""
+    unsigned_offers: int = 0
+    used_nonces: deque[bytes] = field(default_factory=lambda: deque(maxlen=64))
+    """The peer's closee nonces that we have made offers for."""
+    idle_since_ms: int | None = None
+    """When both sides had first sent `shutdown`, and we had no offer to make."""
+    signed: tuple[bytes, int] = b"", 0
+    """The newest signed close, and the tip at which it was first seen."""
+
+
+@dataclass(slots=True)
 class Hosted:
     """One channel. It keeps in memory only what a restart may lose."""
 
@@ -102,6 +120,7 @@ class Hosted:
     """The number of the peer's next commitment, and the round for its nonces that began with its entry."""
     renames: int = 0
     """How often new signers were named since the last `take`."""
+    close: CloseAttempts = field(default_factory=CloseAttempts)
     close_errors: int = 0
     """On how many connections the peer has answered a close with an error."""
     fee_refusals: int = 0

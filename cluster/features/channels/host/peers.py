@@ -64,8 +64,10 @@ class CloseTalk:
     our_nonces: SignerNonces | None = None
     their_script: bytes | None = None
     their_nonce: bytes = b""
-    offer: tuple[CloseSession, bytes] | None = None
-    """Our unanswered offer, and our partial signature of it."""
+    offer: tuple[tuple[CloseSession, bytes], ...] = ()
+    """The versions of our unanswered offer, each with our partial signature."""
+    asked_at_ms: int = 0
+    """When we last sent `shutdown` or an offer."""
     fee_sats: int = 0
     retry_at_ms: int | None = None
 

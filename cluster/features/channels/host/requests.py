@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 
-from cluster.features.channels.host import closing, opening, proposals
+from cluster.features.channels.host import opening, proposals
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.records import Closing, Note, Opening, store
 from cluster.features.channels.host.rollback import check_current
 from cluster.features.channels.host.status import phase_of
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import (
     MAX_BOOKS,
@@ -23,7 +24,6 @@ from cluster.features.channels.protocol.requests import (
 from cluster.protocol.messages.codec import Message
 from lightning.book import check_header
 from lightning.log.opening import check_point
-from lightning.log.sessions import terms_of
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.values import MAX_CHANNELS, Refusal
@@ -131,6 +131,7 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
         return
     _check_mutual(hosted, asked.fee_sats)
     if not note.mutual_tx or asked.fee_sats > note.paid_sats:
+        hosted.close.unanswered = 0
         hosted.amend(closing=request, close_requests=requests, trouble=None)
 
 
@@ -156,9 +157,13 @@ def _check_mutual(hosted: Hosted, fee_sats: int) -> None:
     channel = hosted.channel
     if channel.stage is not Stage.FUNDED or hosted.is_exiting:
         raise _wrong_phase(hosted, f"cannot be closed together with the peer; wait, or close it {WITH_FORCE}")
-    most_sats = channel.ours[-1].balances.ours_msat // 1000 - terms_of(channel).ours.limits.dust_sats
-    if closing.can_offer(hosted) and fee_sats > most_sats:
-        raise Refusal(Tag.MUTUAL_FEE, f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}")
+    most_sats = payable_sats(channel)
+    if fee_sats > most_sats and not is_left_to_peer(channel, fee_sats):
+        raise Refusal(
+            Tag.MUTUAL_FEE,
+            f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}; "
+            f"give --fee {most_sats // CLOSE_VSIZE}sat/vB or less",
+        )
 
 
 def _wrong_phase(hosted: Hosted, consequence: str) -> Refusal:

@@ -10,6 +10,7 @@ from msgspec import Meta
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
+from cluster.features.channels.protocol.closes import CloseProgress
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.reports import Dealers
@@ -151,6 +152,7 @@ class HostedChannel(Value, frozen=True):
     view: ChannelView | None = None
     trouble: Refused | None = None
     facts: Annotated[ChannelFacts | None, SINCE_14] = None
+    close: Annotated[CloseProgress | None, SINCE_14] = None
 
 
 class Status(Value, frozen=True):

@@ -1,0 +1,139 @@
+"""Says how far a close has come, why it stalls and what helps. Nothing here makes a channel close."""
+
+from __future__ import annotations
+
+from cluster.features.channels.host.closing import ANSWER_MS, signed_fee_sats
+from cluster.features.channels.host.hosted import Hosted
+from cluster.features.channels.host.peers import Talk
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.protocol.closes import (
+    CLOSE_VSIZE,
+    CloseProgress,
+    is_left_to_peer,
+    payable_sats,
+)
+from cluster.features.channels.protocol.reports import Relay
+from lightning.bolt3.tx import Tx
+from lightning.htlc_deadlines import live_htlcs
+from lightning.terms import Htlc
+from lightning.values import Refusal
+
+NO_OFFER_MS = 600_000
+"""How long a peer has to offer a close after both sides have sent `shutdown`."""
+
+UNCONFIRMED_BLOCKS = 36
+
+
+def note_signed(hosted: Hosted) -> None:
+    """Remember the tip at which the newest close was signed."""
+    if (tx := _signed(hosted)) != hosted.close.signed[0] and (tip := hosted.wallet.members.tip()):
+        hosted.close.signed = tx, tip
+
+
+def progress_of(hosted: Hosted) -> CloseProgress | None:
+    """Return how far a close has come, or None if none is requested or waits for a block."""
+    note, f = hosted.note, hosted.wallet.group.f
+    if not _signed(hosted):
+        return None if note.closing is None else CloseProgress(is_requested=True)
+    relays, reports = _relays(hosted), hosted.wallet.members.reports().values()
+    fees = sorted((relay.fee_sats for relay in relays if not relay.refusal), reverse=True)
+    expected = sum(report.relays is not None for report in reports)
+    is_unchecked = max(len(fees), len(relays) - len(fees)) <= f < expected and len(relays) < expected
+    return CloseProgress(
+        note.closing is not None, note.paid_sats, is_unchecked, fees[f] if len(fees) > f else None
+    )
+
+
+def chain_trouble(hosted: Hosted) -> Refusal | None:
+    """Return why the signed close, mutual or forced, does not get into a block."""
+    if not (tx := _signed(hosted)):
+        return None
+    relays, f, is_forced = _relays(hosted), hosted.wallet.group.f, bool(hosted.note.exit_tx)
+    what = "the forced close" if is_forced else f"the close with a fee of {signed_fee_sats(hosted):,} sat"
+    refusals = [relay.refusal for relay in relays if relay.refusal]
+    if len(relays) - len(refusals) <= f < len(refusals):
+        reason = max(refusals, key=refusals.count)
+        return Refusal(Trouble.CLOSE_NOT_RELAYED, f'nodes refuse {what}: "{reason}"; {_remedy(hosted)}')
+    blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
+    if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
+        text = f"{what} is unconfirmed after {blocks:,} blocks; {_remedy(hosted)}"
+        return Refusal(Trouble.CLOSE_UNCONFIRMED, text)
+    return None
+
+
+def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
+    """Return why a mutual close is not signed, although the peer is connected."""
+    note, close, attempts, now_ms = hosted.note, talk.close, hosted.close, hosted.wallet.context.now_ms
+    if not talk.is_live or (note.closing is None and not note.is_shut_down):
+        return None
+    if htlcs := live_htlcs(hosted.channel):
+        return _waiting_for(hosted, htlcs)
+    if close.has_sent_shutdown and (close.offer or close.their_script is None):
+        warning = talk.warning or attempts.warning
+        if not (talk.warning or attempts.unanswered or now_ms - close.asked_at_ms >= ANSWER_MS // 2):
+            return None
+        what = f"signed our close with a fee of {close.fee_sats:,} sat" if close.offer else "agreed to close"
+        return Refusal(
+            Trouble.CLOSE_UNANSWERED,
+            f"the peer has not {what}{f' ({warning.reason})' if warning else ''}, so the host reconnects and asks "
+            f"again; if that lasts, run {_command(hosted)} {WITH_FORCE}",
+        )
+    if note.closing is not None or attempts.idle_since_ms is None:
+        return None
+    is_asked = is_left_to_peer(hosted.channel) and note.close_requests
+    if now_ms - attempts.idle_since_ms < (ANSWER_MS // 2 if is_asked else NO_OFFER_MS):
+        return None
+    text = f"the channel is shut down, but the peer offers no closing transaction; {_remedy(hosted)}"
+    return Refusal(Trouble.CLOSE_NO_OFFER, text)
+
+
+def _waiting_for(hosted: Hosted, htlcs: set[Htlc]) -> Refusal:
+    last = max(htlcs, key=lambda htlc: (htlc.expiry, htlc.is_ours, htlc.id))
+    payments = (paying.payment for paying in hosted.wallet.records.state.payments if last.is_ours)
+    ours = (f"our payment {it.id.hex()[:12]}" for it in payments if it.payment_hash == last.payment_hash)
+    name = next(ours, f"the payment with hash {last.payment_hash.hex()[:12]}")
+    others = f", and for {len(htlcs) - 1} more" if len(htlcs) > 1 else ""
+    return Refusal(
+        Trouble.CLOSE_WAITS,
+        f"the close waits for {name} of {last.msat // 1000:,} sat, which can stay open until block "
+        f"{last.expiry:,}{others}; wait, since a forced close would not end it sooner",
+    )
+
+
+def _remedy(hosted: Hosted) -> str:
+    note, channel = hosted.note, hosted.channel
+    if note.exit_tx:
+        return (
+            "the members keep offering it, so leave them on, keep a confirmed coin in the channel wallet, and "
+            "if its fee is too low give one of them Bitcoin Core 28 or later"
+        )
+    # A replacement pays for its own size on top of the fee that it replaces (BIP 125).
+    least_rate = -(-signed_fee_sats(hosted) // CLOSE_VSIZE) + 1 if note.mutual_tx else 1
+    most_rate = payable_sats(channel) // CLOSE_VSIZE
+    if most_rate < least_rate:
+        return (
+            f"our {channel.ours[-1].balances.ours_msat // 1000:,} sat cannot pay the fee, so ask the peer to close "
+            f"with {'a higher one' if note.mutual_tx else 'its own'}, or run {_command(hosted)} {WITH_FORCE}"
+        )
+    if not note.mutual_tx:
+        return f"run {_command(hosted)}, which pays the fee from our balance"
+    rate = min(max(least_rate, -(-hosted.wallet.members.feerate() // 250)), most_rate)
+    return f"run {_command(hosted)} with --fee {rate}sat/vB or more"
+
+
+def _command(hosted: Hosted) -> str:
+    return f"`assent channel close {hosted.id.hex()[:12]}`"
+
+
+def _signed(hosted: Hosted) -> bytes:
+    """Return the newest signed close, unless a block has spent the funding coin."""
+    note = hosted.note
+    is_spent = hosted.logged is None or (note.view is not None and note.view.closing_height)
+    return b"" if is_spent else note.exit_tx or note.mutual_tx
+
+
+def _relays(hosted: Hosted) -> list[Relay]:
+    """Return at most one statement of each member about the newest signed close."""
+    txid, reports = Tx.parse(_signed(hosted)).txid(), hosted.wallet.members.reports().values()
+    stated = (next((it for it in report.relays or () if txid in it.txids), None) for report in reports)
+    return list(filter(None, stated))
