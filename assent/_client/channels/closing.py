@@ -9,10 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
+from assent._client.channels.close_outcome import NOT_CLOSED, CloseWatch, close_progress, is_ending
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import channel_of, funding_of, withdraw
-from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
+from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.host_search import known_host
 from assent._client.channels.listing import find_channel
 from assent._client.channels.results import Channel, ChannelPhase, short_id
@@ -21,9 +22,8 @@ from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
-from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer
 from cluster.features.channels.protocol.requests import (
-    AGAINST_FORCE,
     UNLESS_RESTORED,
     CancelChannel,
     CloseChannel,
@@ -31,20 +31,16 @@ from cluster.features.channels.protocol.requests import (
     Status,
 )
 from cluster.protocol.roster.roster import CoordinatorEntry
+from lightning.log.mutual import is_quiet
 from lightning.log.state import Stage
-from lightning.revocation import STATE_OLD
 
 __all__ = ["Closing", "close_channel"]
-
-CLOSE_VSIZE = 154
-"""The size of a mutual close with one input and two Taproot outputs."""
 
 FIRST_ANSWER_S = 30.0
 """How long the members and the peer get to sign a close, even if the user does not want to wait."""
 
 _OTHERS_ANSWER_S = 5.0
 _REQUEST_LIFE_MS = 24 * 3_600_000
-_NOT_CLOSED = "the channel was not closed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +60,7 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
     Raises:
         Waiting: nothing is published yet. The host keeps trying.
         Refused: the members refuse the close.
+        ChainError: nodes do not relay the signed close.
     """
     collect_signatures(client, wallet)  # a funding that was approved meanwhile can no longer be cancelled
     try:
@@ -124,37 +121,38 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
         return _cancel(link, wallet, info, closing)
     if info.phase in UNFUNDED and not closing.force:
         raise _is_pending(info)
+    raised_sats = 0
     if closing.force and not _is_certified_over(status, info):
         status = _force(link, wallet, info, closing)
-    elif not closing.force and not _is_ending(info):
-        status = _request(link, wallet, info, closing)
+    elif not closing.force and not is_ending(info):
+        if closing.fee.rate_kvb is None:
+            wallet.sync()
+        fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
+        is_higher = (
+            closing.fee.rate_kvb is not None and fee_sats > close_progress(status, channel_id).paid_sats
+        )
+        raised_sats = fee_sats if is_higher and info.closing_txid is not None else 0
+        wallet.progress(ClosingPlanned(info, _our_fee_sats(status, channel_id, fee_sats)))
+        status = _request(link, info, closing, fee_sats)
     follower = Follower(
         link, channel_id, status, wallet.progress, frozenset({ChannelPhase.OPEN, ChannelPhase.PENDING})
     )
-    return _follow(follower, closing, deadline)
+    return CloseWatch(follower, closing.force, raised_sats).follow(FIRST_ANSWER_S, deadline)
 
 
-def _follow(follower: Follower, closing: Closing, deadline: float) -> Channel:
-    info = follower.until(
-        lambda info: _is_published(info, closing) or _is_refused(info),
-        max(deadline, time.monotonic() + FIRST_ANSWER_S),
-    )
-    if _is_published(info, closing):
-        info = follower.until(lambda info: _is_mined(info) or _is_refused(info), deadline)
-    if _is_refused(info) or not _is_published(info, closing):
-        raise _unpublished(info, closing)
-    return info
+def _our_fee_sats(status: Status, channel_id: bytes, fee_sats: int) -> int:
+    """Return what we pay after a request for this fee. A higher one that is signed cannot be taken back."""
+    channel = status.state.channel(channel_id)
+    if channel is not None and channel.ours and is_quiet(channel) and is_left_to_peer(channel, fee_sats):
+        return 0
+    return max(fee_sats, close_progress(status, channel_id).paid_sats)
 
 
-def _request(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing) -> Status:
-    if closing.fee.rate_kvb is None:
-        wallet.sync()
-    fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
-    wallet.progress(ClosingPlanned(info, fee_sats))
+def _request(link: HostLink, info: Channel, closing: Closing, fee_sats: int) -> Status:
     if closing.confirm is not None:
         closing.confirm()
     request = Request(CloseChannel(bytes.fromhex(info.id), False, fee_sats))
-    return link.demand(request, _NOT_CLOSED, os.urandom(32), _REQUEST_LIFE_MS)
+    return link.demand(request, NOT_CLOSED, os.urandom(32), _REQUEST_LIFE_MS)
 
 
 def _force(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing) -> Status:
@@ -164,15 +162,15 @@ def _force(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing
         closing.confirm()
     request, request_id = Request(CloseChannel(bytes.fromhex(info.id), True, 0)), os.urandom(32)
     try:
-        if _is_ending(info) or info.phase is ChannelPhase.FAILED:  # an honest host may then refuse
+        if is_ending(info) or info.phase is ChannelPhase.FAILED:  # an honest host may then refuse
             return link.ask(request, request_id, _REQUEST_LIFE_MS)
-        return link.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
+        return link.demand(request, NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
     finally:
         accepted = []
         for entry in _other_coordinators(link):
             with suppress(ClusterError):
                 other = replace(link, stand_in=entry, answer_s=_OTHERS_ANSWER_S)
-                other.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
+                other.demand(request, NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
                 accepted.append(entry.name)
         wallet.progress(ClosingUncertified(short_id(info), tuple(accepted), link.wallet.charter.t))
 
@@ -186,10 +184,6 @@ def _is_certified_over(status: Status, info: Channel) -> bool:
         channel.stage is Stage.ABANDONED and info.phase is ChannelPhase.FAILED and not info.confirmations
     )
     return channel.stage is Stage.CLOSED or is_given_up
-
-
-def _is_ending(info: Channel) -> bool:
-    return _is_mined(info) or info.phase is ChannelPhase.FORCE_CLOSING
 
 
 def _is_unfunded(wallet: SyncedWallet, info: Channel) -> bool:
@@ -219,6 +213,11 @@ def _cancel(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closin
             f"`assent channel show {short_id(info)}` shows it",
             code="channel-waiting",
         )
+    if info.phase is ChannelPhase.OPEN:
+        raise UsageError(
+            f"channel {short_id(info)} was funded meanwhile, so it was not cancelled; run this again to close it",
+            code="channel-pending",
+        )
     return info
 
 
@@ -237,37 +236,9 @@ def _withdraw_held(wallet: SyncedWallet, prefix: str) -> str:
     return named[0].short_id if len(named) == 1 and withdraw(wallet, named[0].id) else ""
 
 
-def _is_mined(info: Channel) -> bool:
-    return bool(info.closing_confirmations) or info.phase is ChannelPhase.CLOSED
-
-
-def _is_published(info: Channel, closing: Closing) -> bool:
-    # A mutual close may never be mined, so it does not answer a request to close by force.
-    is_agreed = info.closing_txid is not None and not closing.force
-    return is_agreed or _is_ending(info)
-
-
-def _is_refused(info: Channel) -> bool:
-    return not _is_ending(info) and (
-        info.trouble_code.startswith("policy-") or info.trouble_code == STATE_OLD
-    )
-
-
 def _is_pending(info: Channel) -> UsageError:
     return UsageError(
         f"channel {short_id(info)} is being funded, so it can be neither cancelled nor closed by agreement yet; "
         f"wait until it is open, after 6 confirmations, or add --force, {UNLESS_RESTORED}",
         code="channel-pending",
-    )
-
-
-def _unpublished(info: Channel, closing: Closing) -> ClusterError:
-    if _is_refused(info):
-        return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
-    may_force = not closing.force and info.trouble_code not in AGAINST_FORCE
-    other = f"; if that lasts, add --force, {UNLESS_RESTORED}" if may_force else ""
-    return Waiting(
-        f"the close of channel {short_id(info)} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
-        f"trying for a day, and `assent channel show {short_id(info)}` shows it{other}",
-        code="channel-waiting",
     )

@@ -147,7 +147,7 @@ class CancellingPlanned(Event, frozen=True):
 
 
 class ClosingPlanned(Event, frozen=True):
-    """The summary of a close. `fee_sats` is None for a forced close."""
+    """The summary of a close. `fee_sats` is None for a forced close, and 0 if only the peer can pay a fee."""
 
     channel: Channel
     fee_sats: int | None
@@ -157,12 +157,19 @@ class ClosingPlanned(Event, frozen=True):
         channel = self.channel
         what = f"channel {short_id(channel)} with {channel.peer}"
         ours = sats(channel.ours_sats or 0)
-        if self.fee_sats is not None:
+        if self.fee_sats == 0:
             return (
-                f"close {what} by agreement\n  {ours} less a fee of {sats(self.fee_sats)} returns to the wallet with "
-                "the next blocks, if the peer is online"
+                f"close {what} by agreement\n  our {ours} cannot pay a fee, so the peer chooses and pays it"
+            )
+        if self.fee_sats is not None:
+            when = "once the channel's open payments have ended" if channel.htlcs else "with the next blocks"
+            return (
+                f"close {what} by agreement\n  {ours} less a fee of {sats(self.fee_sats)} returns to the wallet "
+                f"{when}, if the peer is online"
             )
         warning = f"WARNING: {channel.trouble}" if channel.trouble_code in AGAINST_FORCE else FORCE_RISK
+        if not channel.ours_sats and not channel.htlcs:
+            return f"close {what} BY FORCE, which cannot be undone\n  nothing in it is ours\n  {warning}"
         return (
             f"close {what} BY FORCE, which cannot be undone\n  {ours} less the fees of three transactions returns to "
             f"the wallet {blocks_words(channel.exit_delay_blocks or 0)} after the close confirms; keep the members "
