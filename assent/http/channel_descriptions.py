@@ -33,6 +33,7 @@ CHANNEL_SCHEMAS = {
         "returned_sats": "What has come back to the wallet.",
         "trouble": "Why it failed, is stuck or does not close, or empty. It may quote the peer.",
         "trouble_code": "A code for that, or empty.",
+        "htlcs": "The payments that are open in it, by the certified state.",
         "condition": "Whether it carries payments now.",
         "sendable_msat": "The largest payment that it can send now, routing fees included.",
         "receivable_msat": "The largest payment that it can receive now.",
@@ -42,6 +43,13 @@ CHANNEL_SCHEMAS = {
     },
     "ChannelCondition": {"": "`ready`, or the main reason why a channel carries no payments now."},
     "ChannelEnding": {"": "The kind of transaction that spent a channel's funding coin."},
+    "ChannelHtlc": {
+        "": "A payment, or a part of one, that is open in a channel.",
+        "is_outgoing": "True if we pay.",
+        "msat": "The amount, with routing fees.",
+        "payment_hash": "The hash of its invoice.",
+        "last_block": "The block at which it expires.",
+    },
     "ChannelList": {"": "The channel wallets that a token may use.", "wallets": "The wallets, by name."},
     "ChannelFunds": {
         "": "What is ours in a wallet's channels.",

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.channels.movable import ENDING, lacks_coins, movable
-from assent._client.channels.results import Channel, ChannelEnding, ChannelMember, ChannelPhase
+from assent._client.channels.results import Channel, ChannelEnding, ChannelHtlc, ChannelMember, ChannelPhase
 from assent._client.channels.warnings import ChannelWarning
 from cluster.errors import Misbehaviour, UsageError, one_line
 from cluster.features.channels.protocol.group import group_of
@@ -22,6 +22,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
+from lightning.htlc_deadlines import live_htlcs
 from lightning.log.certificates import check_certified
 from lightning.log.state import Channel as CertifiedChannel
 from lightning.log.state import Stage
@@ -217,6 +218,10 @@ def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> C
         info = replace(info, funding_txid=txid, funding_vout=terms.vout, exit_delay_blocks=delay)
     if not channel.ours:
         return info
+    if channel.stage is Stage.FUNDED:
+        live = sorted(live_htlcs(channel), key=lambda htlc: (htlc.expiry, htlc.is_ours, htlc.id))
+        htlcs = (ChannelHtlc(htlc.is_ours, htlc.msat, htlc.payment_hash.hex(), htlc.expiry) for htlc in live)
+        info = replace(info, htlcs=tuple(htlcs))
     balances = channel.ours[-1].balances
     return replace(
         info, has_exit=True, ours_sats=balances.ours_msat // 1000, theirs_sats=balances.theirs_msat // 1000

@@ -15,6 +15,7 @@ __all__ = [
     "Channel",
     "ChannelCondition",
     "ChannelEnding",
+    "ChannelHtlc",
     "ChannelMember",
     "ChannelPhase",
     "ChannelWallet",
@@ -55,6 +56,15 @@ class ChannelEnding(StrEnum):
     OURS = "our-commitment"
     THEIRS = "their-commitment"
     REVOKED = "revoked-commitment"
+
+
+class ChannelHtlc(Struct, frozen=True):
+    """A payment, or a part of one, that is open in a channel until `last_block` at most."""
+
+    is_outgoing: bool
+    msat: int
+    payment_hash: str
+    last_block: int
 
 
 class Channel(Struct, frozen=True, kw_only=True):
@@ -103,6 +113,7 @@ class Channel(Struct, frozen=True, kw_only=True):
     min_send_msat: int = 0
     min_receive_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
+    htlcs: tuple[ChannelHtlc, ...] = ()
 
 
 class ChannelMember(Struct, frozen=True):

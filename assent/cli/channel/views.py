@@ -102,6 +102,11 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
         yield f"  funding: {channel.funding_txid}:{channel.funding_vout}"
     if channel.has_exit and channel.ending is None and channel.phase is not ChannelPhase.FAILED:
         yield f"  exit: pre-signed; after a forced close our coins wait {blocks_words(channel.exit_delay_blocks or 0)}"
+    for htlc in channel.htlcs:
+        yield (
+            f"  HTLC: {sats(htlc.msat // 1000)} {'out' if htlc.is_outgoing else 'in'}, until block "
+            f"{htlc.last_block:,}, hash {htlc.payment_hash}"
+        )
     yield from _closing_lines(channel)
     if channel.trouble:
         yield f"  {channel.trouble} ({channel.trouble_code})"
@@ -112,7 +117,8 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
 def _closing_lines(channel: Channel) -> Iterator[str]:
     if channel.closing_txid is not None:
         how = "" if channel.ending is None else f" {_ENDINGS[channel.ending]}"
-        yield f"  closed{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
+        verb = "closed" if channel.closing_confirmations else "closing"
+        yield f"  {verb}{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
     if channel.waiting_sats:
         when = _when_back(channel)
         yield f"  {sats(channel.waiting_sats)} returns to the wallet {when}; keep the members on until then"
