@@ -96,8 +96,8 @@ class SyncedWallet:
     others: tuple[ListedRequest, ...] = ()
     channel_wallets: Mapping[str, KnownWallet] = field(default_factory=dict)
     """The client's channel wallets, as `named_wallet` found them, so that no command loads the record log again."""
-    channel_warnings: tuple[int, tuple[tuple[str, str], ...]] = (0, ())
-    """When this process last got warnings from the channel host, in Unix milliseconds, and the codes and messages."""
+    channels_asked_ms: int = 0
+    """When this process last got the channel host's status, in Unix milliseconds."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

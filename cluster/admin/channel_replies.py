@@ -62,6 +62,16 @@ class ChannelBook(Struct, frozen=True):
     warning: str
 
 
+class ChannelFigures(Struct, frozen=True):
+    """What a channel can do now. Only its host knows this, and tells clients."""
+
+    channel: str
+    condition: str
+    sendable_msat: int
+    receivable_msat: int
+    stuck_s: int
+
+
 class ChannelFinding(Struct, frozen=True):
     """What an owner must know, and what to do. `severity` is `critical`, `warning` or `info`."""
 
@@ -101,6 +111,7 @@ class ChannelHealth(Struct, frozen=True):
     is_handing_over: bool = False
     warnings: tuple[str, ...] = ()
     findings: tuple[ChannelFinding, ...] = ()
+    abilities: tuple[ChannelFigures, ...] = ()
 
 
 class MemberOfChannels(Struct, frozen=True):

@@ -10,10 +10,9 @@ from contextlib import suppress
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.listing import read_status
-from assent._client.channels.movable import movable
 from assent._client.channels.news_line import NewsLine
-from assent._client.channels.receivable import keep_warnings
 from assent._client.channels.stored_capacity import store_capacity
+from assent._client.channels.totals import totals_of
 from assent._client.state import SyncedWallet
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
@@ -79,6 +78,5 @@ class CapacityWatch:
 def _store(wallet: SyncedWallet, status: Status) -> None:
     if status.refused is None:
         store_accounts(wallet.ledger, status)
-        figures = movable(status, group_of(wallet.known.wallet).w)
-        store_capacity(wallet.ledger, figures.sendable_msat, figures.receivable_msat)
-        keep_warnings(wallet, figures.warnings)
+        store_capacity(wallet.ledger, totals_of(status, group_of(wallet.known.wallet).w))
+        wallet.channels_asked_ms = wallet.ledger.now_ms()

@@ -26,6 +26,7 @@ from cluster.features.channels.admin.figures import (
     spare_for_updates,
 )
 from cluster.features.channels.admin.findings import UNKNOWN, with_findings
+from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.reports import LOST_RECORDS
@@ -123,7 +124,8 @@ def health_of(
     lacks_log = status.certificate is None and lost > group.n - group.t
     # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
     is_empty = coins_sats is not None and is_small(1_000 * sum(coins_sats))
-    return with_findings(health, lacks_log=lacks_log, also=[UNKNOWN] if lacks_log and not is_empty else [])
+    health = with_findings(health, lacks_log=lacks_log, also=[UNKNOWN] if lacks_log and not is_empty else [])
+    return with_abilities(health, status)
 
 
 def _holds_coins(channel: Channel, view: ChannelView) -> bool:

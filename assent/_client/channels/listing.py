@@ -12,10 +12,19 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from assent._client.channels.movable import ENDING, lacks_coins, movable
-from assent._client.channels.results import Channel, ChannelEnding, ChannelHtlc, ChannelMember, ChannelPhase
+from assent._client.channels.results import (
+    Channel,
+    ChannelCondition,
+    ChannelEnding,
+    ChannelHtlc,
+    ChannelMember,
+    ChannelPhase,
+)
+from assent._client.channels.totals import totals_of, warnings_of
 from assent._client.channels.warnings import ChannelWarning
 from cluster.errors import Misbehaviour, UsageError, one_line
+from cluster.features.channels.protocol.abilities import ENDING, NO_COINS_TAG, abilities_of
+from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from cluster.protocol.roster.roster import Roster
@@ -122,7 +131,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
     group, troubles = group_of(wallet).of_epoch(status.state.epoch), dict(status.troubles)
     hosted = {channel.channel: channel for channel in status.channels}
     hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]
-    sendable, receivable, warnings = movable(status, group.w)
+    totals, abilities = totals_of(status, group.w), abilities_of(status, group.w)
     return ChannelList(
         wallet=wallet.charter.name,
         node_id=status.node_id.hex(),
@@ -139,10 +148,13 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
             for index, identity in enumerate(group.members)
         ),
         books=tuple(book_info(header, roster) for header in status.books),
-        channels=tuple(_channel_info(channel, status) for channel in (*hosted.values(), *hidden)),
-        sendable_msat=sendable,
-        receivable_msat=receivable,
-        warnings=warnings,
+        channels=tuple(
+            _with_ability(_channel_info(channel, status), abilities.get(channel.channel))
+            for channel in (*hosted.values(), *hidden)
+        ),
+        sendable_msat=totals.sendable_msat,
+        receivable_msat=totals.receivable_msat,
+        warnings=totals.warnings,
     )
 
 
@@ -177,7 +189,7 @@ def _unhosted(channel: CertifiedChannel) -> HostedChannel:
 def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
     view, certified = hosted.view or ChannelView(hosted.channel), status.state.channel(hosted.channel)
     # A lack of coins is among the wallet's warnings. A channel that only pays is in no trouble for it.
-    trouble = None if lacks_coins(hosted) else hosted.trouble
+    trouble = None if hosted.trouble and hosted.trouble.tag == NO_COINS_TAG else hosted.trouble
     info = Channel(
         id=hosted.channel.hex(),
         peer=hosted.peer.hex(),
@@ -204,6 +216,26 @@ def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
         trouble_code="" if trouble is None else trouble.tag,
     )
     return info if certified is None else _as_certified(info, hosted.phase, certified)
+
+
+def _with_ability(info: Channel, ability: Ability | None) -> Channel:
+    if ability is None or info.phase is ChannelPhase.FAILED:
+        has_ended = info.phase in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
+        ability = Ability(Condition.ENDED if has_ended else Condition.OPENING)
+    is_stopped = ability.condition is not Condition.READY
+    if not info.trouble and (
+        told := [it for it in ability.hindrances if is_stopped or it.code is Limit.REORGANISED]
+    ):
+        info = replace(info, trouble=told[0].line, trouble_code=told[0].tag or told[0].code.value)
+    return replace(
+        info,
+        condition=ChannelCondition(ability.condition),
+        sendable_msat=ability.sendable_msat,
+        receivable_msat=ability.receivable_msat,
+        min_send_msat=ability.min_send_msat,
+        min_receive_msat=ability.min_receive_msat,
+        warnings=warnings_of(ability),
+    )
 
 
 def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> Channel:

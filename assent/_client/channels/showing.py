@@ -7,6 +7,7 @@ from msgspec import msgpack
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.stored_capacity import store_capacity
+from assent._client.channels.totals import totals_of
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
@@ -28,8 +29,9 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
     with open_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         with client.line() as connection:
             link = HostLink(connection, known.wallet, answer_s)
-            listed = link.listing(link.demand())
-        store_capacity(wallet.ledger, listed.sendable_msat, listed.receivable_msat)
+            status = link.demand()
+            listed = link.listing(status)
+        store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
     return listed
 
 

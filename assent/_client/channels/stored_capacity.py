@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from msgspec import Struct, msgpack
 
-from assent._client.channels.warnings import UNCOVERED_MSAT, ChannelWarning, too_few_coins
+from assent._client.channels.warnings import ChannelWarning
 from assent._client.payment_state.ledger import Ledger
 
-__all__ = ["Capacity", "read_capacity", "store_capacity"]
+__all__ = ["Capacity", "Totals", "read_capacity", "read_totals", "store_capacity"]
 
 
 class Capacity(Struct, frozen=True):
@@ -20,23 +20,35 @@ class Capacity(Struct, frozen=True):
     warnings: tuple[ChannelWarning, ...] = ()
 
 
-def store_capacity(ledger: Ledger, sendable_msat: int, receivable_msat: int) -> None:
-    """Store the figures of a certified state that the host has just shown."""
+class Totals(Struct, frozen=True):
+    """What a wallet's channels can do together. `ranges_msat` has the smallest and largest receipt of each."""
+
+    sendable_msat: int
+    receivable_msat: int
+    warnings: tuple[ChannelWarning, ...] = ()
+    ranges_msat: tuple[tuple[int, int], ...] = ()
+
+
+def store_capacity(ledger: Ledger, totals: Totals) -> None:
+    """Store the figures and warnings of a status that the host has just shown."""
     with ledger.book.writing() as db:
         db.execute(
             "REPLACE INTO channel_capacity VALUES (1, ?, ?, ?)",
-            (sendable_msat, receivable_msat, ledger.now_ms()),
+            (totals.sendable_msat, totals.receivable_msat, ledger.now_ms()),
         )
+        db.execute("REPLACE INTO channel_totals VALUES (1, ?)", (msgpack.encode(totals),))
+
+
+def read_totals(ledger: Ledger) -> Totals | None:
+    """Return the stored totals, or None."""
+    rows = ledger.book.rows("SELECT body FROM channel_totals")
+    return msgpack.decode(rows[0][0], type=Totals) if rows else None
 
 
 def read_capacity(ledger: Ledger, name: str) -> Capacity | None:
-    """Return the stored figures of the wallet `name`, or None if its host was never asked.
-
-    No warning is stored, but a wallet whose coins cover no channel shows in its figure.
-    """
+    """Return the stored figures of the wallet `name`, or None if its host was never asked."""
     rows = ledger.book.rows("SELECT sendable_msat, receivable_msat, at_ms FROM channel_capacity")
     if not rows:
         return None
-    sendable_msat, receivable_msat, at_ms = rows[0]
-    warnings = (too_few_coins(receivable_msat),) if receivable_msat == UNCOVERED_MSAT else ()
-    return Capacity(name, sendable_msat, receivable_msat, at_ms, warnings)
+    (sendable_msat, receivable_msat, at_ms), totals = rows[0], read_totals(ledger)
+    return Capacity(name, sendable_msat, receivable_msat, at_ms, totals.warnings if totals else ())

@@ -8,10 +8,14 @@ from msgspec import Struct
 
 from policy.profile.wording import sats
 
-__all__ = ["UNCOVERED_MSAT", "ChannelWarning", "ChannelWarningCode", "too_few_coins", "too_little_capacity"]
-
-UNCOVERED_MSAT = 2_999_999
-"""The most that members accept in one payment without coins for a forced close."""
+__all__ = [
+    "ChannelWarning",
+    "ChannelWarningCode",
+    "below_minimum",
+    "exact_amount",
+    "too_few_coins",
+    "too_little_capacity",
+]
 
 
 class ChannelWarningCode(StrEnum):
@@ -54,3 +58,17 @@ def too_little_capacity(receivable_msat: int) -> ChannelWarning:
         ChannelWarningCode.TOO_LITTLE_CAPACITY,
         f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail",
     )
+
+
+def below_minimum(least_msat: int) -> ChannelWarning:
+    """Return the warning for an invoice of a smaller amount."""
+    return ChannelWarning(
+        ChannelWarningCode.BELOW_MINIMUM,
+        f"the peer forwards no payment below {exact_amount(least_msat)}, so paying it will fail; ask for at least "
+        "that, or ask the peer's owner to lower the channel's minimum HTLC",
+    )
+
+
+def exact_amount(msat: int) -> str:
+    """Format an amount in sat, or in msat if it has a fraction."""
+    return f"{msat:_}msat" if msat % 1000 else sats(msat // 1000)

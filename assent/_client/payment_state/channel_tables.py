@@ -48,6 +48,7 @@ CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled B
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS channel_totals (only INTEGER PRIMARY KEY CHECK (only = 1), body BLOB) STRICT;
 """
 """`moved_ms` is when money was seen to leave or arrive, and `refused_ms` when a payment ended without an approval.
 

@@ -6,13 +6,23 @@ from collections.abc import Iterator
 
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelList
-from assent._client.channels.results import Channel, ChannelEnding, ChannelPhase, short_id
+from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelPhase, short_id
+from assent._client.channels.warnings import ChannelWarningCode, exact_amount
 from assent.cli.output import Output
 from cluster.features.channels.protocol.reports import LOST_RECORDS
 from policy.profile.wording import sats
 
 __all__ = ["print_channel", "print_list"]
 
+_CONDITIONS = {
+    ChannelCondition.OPENING: "not certified",
+    ChannelCondition.PEER_AWAY: "peer offline",
+    ChannelCondition.NOT_RESUMED: "not resumed by the peer",
+    ChannelCondition.HALTED: "HALTED",
+    ChannelCondition.MEMBERS_ASLEEP: "waits for members",
+    ChannelCondition.CLOSING: "about to close",
+    ChannelCondition.ENDED: "spent",
+}
 _ENDINGS = {
     ChannelEnding.MUTUAL: "by agreement",
     ChannelEnding.OURS: "by force, by us",
@@ -49,7 +59,8 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
         else " (accepts no connections: the host has no `lightning_listen`)"
     )
     yield f"  can send {sats(listing.sendable_msat // 1000)} and receive {sats(listing.receivable_msat // 1000)}"
-    yield from (f"    {warning.message}" for warning in listing.warnings)
+    in_rows = {f"channel {short_id(each)}: {it.message}" for each in listing.channels for it in each.warnings}
+    yield from (f"    {warning.message}" for warning in listing.warnings if warning.message not in in_rows)
     if listing.graph_loading is not None:
         yield f"    {listing.graph_loading.describe()}, so a payment may find no route yet"
     yield f"  dealing key: {listing.dealing_key}"
@@ -66,8 +77,22 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
 
 def _rows(channel: Channel) -> Iterator[str]:
     yield f"{short_id(channel)}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
-    if channel.trouble:
-        yield f"  {channel.trouble}"
+    if channel.min_send_msat:
+        yield f"  {_can_move(channel)}"
+    yield from (f"  {line}" for line in _reasons(channel, ChannelWarningCode.TOO_FEW_COINS))
+
+
+def _can_move(channel: Channel) -> str:
+    return (
+        f"can send {sats(channel.sendable_msat // 1000)} and receive {sats(channel.receivable_msat // 1000)}"
+    )
+
+
+def _reasons(channel: Channel, *left_out: ChannelWarningCode) -> list[str]:
+    """Return a channel's warnings, after its trouble unless one of them repeats that."""
+    lines = [warning.message for warning in channel.warnings if warning.code not in left_out]
+    is_told = not channel.trouble or any(line.startswith(channel.trouble) for line in lines)
+    return lines if is_told else [channel.trouble, *lines]
 
 
 def _ours(channel: Channel) -> str:
@@ -84,6 +109,8 @@ def _state(channel: Channel) -> str:
         return f"pending ({channel.confirmations} of 6 confirmations)"
     if channel.phase is ChannelPhase.FAILED:
         return "never funded"
+    if channel.phase is ChannelPhase.OPEN and channel.condition in _CONDITIONS:
+        return f"open ({_CONDITIONS[channel.condition]})"
     is_away = (
         channel.phase in {ChannelPhase.OPEN, ChannelPhase.CLOSING}
         and not channel.is_connected
@@ -98,6 +125,9 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
     yield f"  capacity: {sats(channel.sats)}, funded by {'us' if channel.we_fund else 'the peer'}"
     if channel.ours_sats is not None and channel.theirs_sats is not None:
         yield f"  ours, before fees: {sats(channel.ours_sats)}; the peer's: {sats(channel.theirs_sats)}"
+    if channel.min_send_msat:
+        yield f"  {_can_move(channel)} in one payment"
+        yield f"  smallest payment: {exact_amount(channel.min_send_msat)} out, {exact_amount(channel.min_receive_msat)} in"
     if channel.funding_txid is not None and channel.phase is not ChannelPhase.FAILED:
         yield f"  funding: {channel.funding_txid}:{channel.funding_vout}"
     if channel.has_exit and channel.ending is None and channel.phase is not ChannelPhase.FAILED:
@@ -108,8 +138,9 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
             f"{htlc.last_block:,}, hash {htlc.payment_hash}"
         )
     yield from _closing_lines(channel)
-    if channel.trouble:
-        yield f"  {channel.trouble} ({channel.trouble_code})"
+    for line in _reasons(channel):
+        is_trouble = channel.trouble and line.startswith(channel.trouble)
+        yield f"  {line} ({channel.trouble_code})" if is_trouble else f"  {line}"
     if not channel.is_certified:
         yield "  only the host reports this channel; the members' certified state does not have it"
 

@@ -14,6 +14,7 @@ __all__ = [
     "HANDED_OVER",
     "INFO",
     "NEAR_BLOCKS",
+    "SEVERITIES",
     "UNKNOWN",
     "WARNING",
     "blocks",

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
 from lightning.log import capacity, queries
 from lightning.log.closing_duty import book_warning
 from lightning.log.sessions import terms_of
@@ -177,11 +177,15 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
 
 
 def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:
-    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and not facts.is_connected:
+    # The advice for an absent peer names a forced close.
+    may_force = facts.cause is None or facts.cause.tag not in AGAINST_FORCE
+    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and not facts.is_connected and may_force:
         yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
-    if not facts.is_ending and (line := book_warning(channel)):
+    if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
+        line := book_warning(channel)
+    ):
         why, _, do = line.rpartition("; ")
         yield Hindrance(Limit.BOOK_LOW, why, do)
 

@@ -1,0 +1,53 @@
+"""Adds up the abilities of a wallet's channels, and words their hindrances as warnings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from assent._client.channels.stored_capacity import Totals
+from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode, too_few_coins
+from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
+from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.requests import Status
+
+__all__ = ["totals_of", "warnings_of"]
+
+
+def totals_of(status: Status, must_stay_on: int) -> Totals:
+    """Return what the certified channels can do together now."""
+    by_id = abilities_of(status, must_stay_on)
+    abilities = by_id.values()
+    receivable_msat = total_receivable_msat(abilities)
+    warnings = [*_wallet_warnings(by_id, len(set(status.awake)), must_stay_on)]
+    if receivable_msat < sum(each.inbound_msat for each in abilities):
+        warnings.append(too_few_coins(receivable_msat))
+    ranges = tuple(
+        (each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat
+    )
+    return Totals(sum(each.sendable_msat for each in abilities), receivable_msat, tuple(warnings), ranges)
+
+
+def warnings_of(ability: Ability) -> tuple[ChannelWarning, ...]:
+    """Return the warnings of one channel."""
+    warnings = [ChannelWarning(ChannelWarningCode(each.code), each.line) for each in ability.hindrances]
+    if ability.receivable_msat < ability.inbound_msat:
+        warnings.append(too_few_coins(ability.receivable_msat))
+    return tuple(warnings)
+
+
+def _wallet_warnings(
+    by_id: Mapping[bytes, Ability], awake: int, must_stay_on: int
+) -> Iterator[ChannelWarning]:
+    skipped: set[Condition | Limit] = set()
+    if awake < must_stay_on and any(
+        each.condition in (Condition.MEMBERS_ASLEEP, Condition.HALTED) for each in by_id.values()
+    ):
+        skipped.add(Condition.MEMBERS_ASLEEP)
+        yield ChannelWarning(
+            ChannelWarningCode.MEMBERS_ASLEEP,
+            f"nothing can be sent or received until {must_stay_on} members are awake, and the host sees {awake}; "
+            "start the others",
+        )
+    for key, ability in by_id.items():
+        for each in (each for each in ability.hindrances if each.code not in skipped):
+            yield ChannelWarning(ChannelWarningCode(each.code), f"channel {key.hex()[:12]}: {each.line}")

@@ -1,0 +1,55 @@
+"""Turns the abilities of a wallet's channels into figures and findings, on its host and on clients."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
+from cluster.features.channels.admin.findings import CRITICAL, SEVERITIES, WARNING
+from cluster.features.channels.protocol.abilities import abilities_of
+from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
+
+__all__ = ["with_abilities"]
+
+_CODES: dict[Condition | Limit, str] = {
+    Condition.OPENING: "channel-open-stuck",
+    Condition.PEER_AWAY: "channel-peer-away",
+    Condition.NOT_RESUMED: "channel-halted",
+    Condition.HALTED: "channel-halted",
+    Condition.MEMBERS_ASLEEP: "channel-updates-stopped",
+    Condition.CLOSING: "channel-close-stuck",
+}
+
+_ABOUT_MEMBERS = {"channel-updates-stopped", "channel-exits-stopped", "channel-handover"}
+
+
+def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
+    """Add each channel's figures, and a finding for each that is stuck."""
+    abilities = abilities_of(status, health.must_stay_on)
+    live = {key.hex(): each for key, each in abilities.items() if each.condition is not Condition.ENDED}
+    found = [finding for key, each in live.items() for finding in _findings(key, each)]
+    if any(finding.code in _ABOUT_MEMBERS for finding in health.findings):
+        found = [finding for finding in found if finding.code not in _ABOUT_MEMBERS]
+    findings = dict.fromkeys((*health.findings, *found))
+    return replace(
+        health,
+        abilities=tuple(
+            ChannelFigures(key, each.condition.value, each.sendable_msat, each.receivable_msat, each.stuck_s)
+            for key, each in live.items()
+        ),
+        findings=tuple(sorted(findings, key=lambda finding: SEVERITIES.index(finding.severity))),
+    )
+
+
+def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
+    for hindrance in ability.hindrances:
+        words = f"channel {channel_id[:16]}: {hindrance.why}", hindrance.do
+        if hindrance.tag in AGAINST_FORCE:
+            yield ChannelFinding("channel-at-risk", CRITICAL, *words)
+        elif hindrance.code is Limit.REORGANISED:
+            yield ChannelFinding("channel-reorganised", WARNING, *words)
+        elif ability.is_stuck and hindrance.code is ability.condition:
+            yield ChannelFinding(_CODES[hindrance.code], WARNING, *words)
