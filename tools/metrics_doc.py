@@ -25,7 +25,7 @@ A node has chain metrics only if it has a chain backend, and then without the la
 _LABELS = """## Labels
 
 Every metric has the labels `role` (`node`, `coordinator`, `service` or `oracle`) and `name`, as in the roster.
-No label holds an address, an id or a whole key.
+No label holds an address, a txid or a whole key. `channel` is the local id from `assent channel list`.
 
 - `decision` is `approve`, `ask`, `wait` or `refuse`.
 - The `kind` of a deadline is `exit`, `claim` or `justice`. Below 0, the deadline has passed.

@@ -21,6 +21,7 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
+from assent._device.channels.checks import channel_problems, client_problems, host_problems
 from assent._device.checklist import Check, open_checks
 from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.own_addresses import wallet_with
@@ -78,9 +79,8 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
     elif config.role == "client":
-        from assent._device.channels.checks import client_problems
-
         problems += client_problems(datadir)
+    problems += [problem for problem in host_problems(datadir) if problem not in problems]
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
@@ -193,8 +193,6 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
 
         yield from oracle_problems(status, progress)
     if status.channels:
-        from assent._device.channels.checks import channel_problems
-
         yield from channel_problems(member.health for member in status.channels if member.health)
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:

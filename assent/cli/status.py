@@ -175,6 +175,10 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
+    for health in (health for health in facts.channels or () if health.findings):
+        from assent.cli.member_status import health_lines
+
+        rows += [f"  channels of wallet {health.wallet}:", *health_lines(health)]
     return rows + _routed_lines(facts) + _message_lines(facts)
 
 

@@ -16,6 +16,7 @@ from assent._client.node_alarms import alarm_text, is_often_brief, worth_telling
 from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession
+from assent._device.channels.checks import only_from_host
 from assent.events import Progress
 from assent.node import Node
 from assent.service.delivery.channels import publish, run_command
@@ -162,6 +163,9 @@ class MemberFollower:
         for member in (status.channels or ()) if status else ():
             # A member that has left the wallet or lost its records may know of no channel.
             if status and member.health and member.health.channels:
+                if member.wallet in known:
+                    who, own = known[member.wallet]
+                    found += _finding_notices(who, only_from_host(own))
                 known[member.wallet] = f"Node {status.name}", member.health
             elif status and member.health:
                 found += _finding_notices(f"Node {status.name}", member.health)
@@ -215,11 +219,15 @@ def _alarm_notices(alarms: Iterable[Alarm]) -> Iterator[_MemberNotice]:
 
 def _finding_notices(who: str, health: ChannelHealth) -> Iterator[_MemberNotice]:
     """Yield a notice without amounts or ids for each finding that needs a person."""
+    from_host = only_from_host(health).findings if health.abilities else ()
     for finding in (finding for finding in health.findings if finding.severity != "info"):
         state = "are at risk" if finding.severity == "critical" else "need attention"
         text = f"{who} finds that the channels of wallet {health.wallet} {state} ({finding.code})."
         key = "alarm", finding.code, health.wallet, finding.severity
-        alarm = Alarm(finding.code, health.wallet, finding.do)
+        # A host's advice is unverified, and may name amounts and ids.
+        alarm = Alarm(
+            finding.code, health.wallet, "run `assent doctor`" if finding in from_host else finding.do
+        )
         yield _MemberNotice(
             key, alarm, one_line(f"{text} For details, run there: assent doctor"), needs_reply=False
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import UNSET, Struct, UnsetType
 
-from cluster.admin.channel_replies import MemberOfChannels
+from cluster.admin.channel_replies import ChannelHealth, MemberOfChannels
 from cluster.admin.oracle_replies import OracleLink, OracleView, OwnOracle
 from cluster.admin.pending import ChangeShown
 
@@ -279,3 +279,4 @@ class CoordinatorStatus(Struct, frozen=True):
     oracle_links: tuple[OracleLink, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET
     air_gapped: tuple[str, ...] | UnsetType = UNSET  # the nodes that have answered in a bundle
+    channels: tuple[ChannelHealth, ...] | UnsetType = UNSET  # of the wallets that it hosts

@@ -1,18 +1,30 @@
-"""What `assent doctor` says about channels: the findings of this node, or else of the client's wallet service."""
+"""What `assent doctor` says about channels: the findings of this node, of the wallet service and of the host."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from assent._client.channels.overview import stored_channel_wallets
-from assent._device.monitoring.readings import read_parties
+from assent._device.monitoring.readings import device_parties, read_parties
 from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.problems import Problem, ProblemCode, Reminder
 from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.status_replies import CoordinatorStatus
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 
-__all__ = ["channel_problems", "client_problems"]
+__all__ = ["channel_problems", "client_problems", "host_problems", "only_from_host"]
+
+_FROM_HOST = {
+    ProblemCode.CHANNEL_AT_RISK,
+    ProblemCode.CHANNEL_CLOSE_STUCK,
+    ProblemCode.CHANNEL_HALTED,
+    ProblemCode.CHANNEL_OPEN_STUCK,
+    ProblemCode.CHANNEL_PEER_AWAY,
+    ProblemCode.CHANNEL_REORGANISED,
+}
 
 
 def channel_problems(wallets: Iterable[ChannelHealth]) -> Iterator[Problem]:
@@ -42,3 +54,22 @@ def client_problems(client: DataDir) -> Iterator[Problem]:
             f"the channels of wallet {name} were not checked, since no wallet service follows them",
             "run `assent status` here, or `assent doctor` on a member",
         )
+
+
+def only_from_host(health: ChannelHealth) -> ChannelHealth:
+    """Keep the findings that a member cannot make, since only the host talks to the peers."""
+    return replace(health, findings=tuple(each for each in health.findings if each.code in _FROM_HOST))
+
+
+def host_problems(datadir: DataDir) -> Iterator[Problem]:
+    """Yield such findings from the host on the device of `datadir`, or else from the wallet service there."""
+    try:
+        others = [party for party in device_parties(datadir) if party.path != datadir.path]
+        statuses = [reading.status for reading in read_parties(others, needs_service=False)]
+    except ClusterError:
+        return
+    served = [it for status in statuses if isinstance(status, ServiceStatus) for it in status.channels]
+    hosted = [
+        it for status in statuses if isinstance(status, CoordinatorStatus) for it in status.channels or ()
+    ]
+    yield from channel_problems({it.wallet: only_from_host(it) for it in (*served, *hosted)}.values())

@@ -83,7 +83,8 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
     "Members of a channel wallet, and wallet services": {
         "channels": Metric("Channels that hold money.", ("wallet",)),
         "channel_finding": Metric(
-            "1 for each finding about channels in `assent doctor`.", ("wallet", "code", "severity")
+            "1 for each finding about channels in `assent doctor`. A host reports stuck channels.",
+            ("wallet", "code", "severity"),
         ),
         "channel_deadline_blocks": Metric(
             "Blocks until the nearest exit, claim or justice deadline.", ("wallet", "kind")
@@ -104,6 +105,14 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
         "channel_view_fresh": Metric(
             "1 if the channels are watched with a fresh view of the chain.", ("wallet",)
         ),
+    },
+    "Channel hosts, and wallet services": {
+        "channel_ready": Metric("1 if the channel carries payments now.", ("wallet", "channel")),
+        "channel_sendable_sats": Metric("The largest payment that it can send now.", ("wallet", "channel")),
+        "channel_receivable_sats": Metric(
+            "The largest payment that it can receive now.", ("wallet", "channel")
+        ),
+        "channel_stuck_seconds": Metric("For how long it has been hindered, or 0.", ("wallet", "channel")),
     },
     "Wallet services": {
         # All but `wallet_followed` come from the client's files, also while the service is stopped.

@@ -1,4 +1,4 @@
-"""Turn a channel wallet's figures into samples. No label names a channel, so each figure is the wallet's worst."""
+"""Turn a channel wallet's figures into samples. A figure without the label `channel` is the wallet's worst."""
 
 from __future__ import annotations
 
@@ -30,4 +30,11 @@ def channel_samples(health: ChannelHealth) -> Iterator[Sample]:
         yield Sample("channel_deadline_blocks", blocks, (wallet, kind))
     for member in (member for member in health.members if member.is_awake is not None):
         yield Sample("channel_member_up", bool(member.is_awake and not member.trouble), (wallet, member.name))
-    yield from (Sample("channel_finding", 1, (wallet, it.code, it.severity)) for it in health.findings)
+    for code, severity in dict.fromkeys((it.code, it.severity) for it in health.findings):
+        yield Sample("channel_finding", 1, (wallet, code, severity))
+    for ability in health.abilities:
+        labels = wallet, ability.channel[:12]
+        yield Sample("channel_ready", ability.condition == "ready", labels)
+        yield Sample("channel_sendable_sats", ability.sendable_msat // 1000, labels)
+        yield Sample("channel_receivable_sats", ability.receivable_msat // 1000, labels)
+        yield Sample("channel_stuck_seconds", ability.stuck_s, labels)

@@ -37,6 +37,8 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
                 yield from () if member.health is None else channel_samples(member.health)
         case CoordinatorStatus() as coordinator:
             yield from _member(coordinator, {node.name: node.reach == "online" for node in coordinator.nodes})
+            for hosted in coordinator.channels or ():
+                yield from channel_samples(hosted)
         case ServiceStatus() as service:
             yield from _service(service)
             for health in service.channels:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from cluster.admin.verbs import Controlled
 from cluster.coordinator.coordinator import Coordinator
-from cluster.protocol.machine.parts import Feature, Part
+from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.step import Now
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 
@@ -13,6 +15,16 @@ def _load_host(coordinator: Coordinator) -> Part:
     return Hosting(coordinator)
 
 
-HOSTING = Feature[Coordinator](
-    "channels", _load_host, lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter)
+def _status(coordinator: Coordinator, now: Now) -> dict[str, object]:
+    from cluster.features.channels.coordinator import Hosting
+
+    part = coordinator.parts.find(Hosting)
+    return {"channels": part and part.health()}
+
+
+HOSTING = Controlled[Coordinator](
+    "channels",
+    _load_host,
+    lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter),
+    status=_status,
 )

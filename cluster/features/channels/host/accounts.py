@@ -38,6 +38,11 @@ class Accounts:
         self._timeline, self._follow_at_ms = Timeline(wallet), 0
         hints.choose = self._hinted
 
+    @property
+    def is_following(self) -> bool:
+        """True if this coordinator is the wallet's host, and has had a turn."""
+        return self._wallet.log.leads and self._follow_at_ms != 0
+
     def follow(self, *, at_once: bool = False) -> None:
         """Store since when each channel waits, and where its peer saw the funding confirm."""
         now_ms = self._wallet.context.now_ms
