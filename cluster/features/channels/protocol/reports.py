@@ -20,6 +20,8 @@ MAX_DEALERS = 16
 Dealers = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_DEALERS)]
 """The identity keys of the devices that may deal books."""
 
+MAX_RIVALS, MAX_REFUSAL_CHARS = 8, 200
+
 
 class Wishes(Value, frozen=True):
     """What a member's policy wants of a new channel, so that the host can propose terms that it will approve."""
@@ -27,6 +29,18 @@ class Wishes(Value, frozen=True):
     min_peer_delay: U32
     bounds: Bounds
     peers_may_open: bool
+
+
+class Relay(Value, frozen=True):
+    """What a member's chain backend made of `txids`, the rival versions of a channel's close.
+
+    It took one that pays `fee_sats`, unless there is a `refusal`.
+    """
+
+    channel: Bytes32
+    txids: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_RIVALS)]
+    fee_sats: Sats = 0
+    refusal: Annotated[str, Meta(max_length=MAX_REFUSAL_CHARS)] = ""
 
 
 class Report(Value, frozen=True):
@@ -56,6 +70,8 @@ class Report(Value, frozen=True):
     """The mark of its `Hosting`, for which a coordinator asks when this changes."""
     back: Back | None = None
     """The step that it waits for, after it may have lost records."""
+    relays: Annotated[Annotated[tuple[Relay, ...], Meta(max_length=MAX_CHANNELS)] | None, SINCE_14] = None
+    """What became of the closes that it broadcasts, or None if it has no chain backend."""
     exit_rate: Annotated[U63, SINCE_14] = 0
     """Its policy's fee rate for exits, in sat per 1,000 vB."""
     exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()

@@ -22,6 +22,7 @@ from cluster.features.channels.protocol.orders import (
     ShowPreimage,
     SignClaim,
 )
+from cluster.features.channels.protocol.reports import Relay
 from cluster.features.channels.signer.claim_view import ClaimView
 from cluster.features.channels.signer.known_preimages import KnownPreimages
 from cluster.features.channels.signer.membership import Membership
@@ -81,6 +82,14 @@ class ChainWork:
         return publishing.unconfirmed(self.held.get(channel_id, ()), trace, seen)
 
 
+@dataclass(frozen=True, slots=True)
+class Broadcasts:
+    """What the chain backend made of the held transactions. `warnings` name those that it keeps refusing."""
+
+    relays: tuple[Relay, ...] | None = None
+    warnings: tuple[str, ...] = ()
+
+
 class Claiming:
     """The claims of one member of one wallet.
 
@@ -107,6 +116,7 @@ class Claiming:
         self._shown: dict[bytes, ClaimView] = {}
         self._of_backend: Sight | None = None
         self._proven: tuple[Sight, Now | None] | None = None
+        self.broadcasts = Broadcasts()
         self.is_behind = False
         """True while fellow members show that this member's view misses blocks."""
         self._searched: Sight | None = None

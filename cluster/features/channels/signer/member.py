@@ -156,7 +156,7 @@ class Member:
         self.closes.tick(turn)
         self.stakes.tick(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
-        warnings = (*on_chain.warnings, *self._outdated_warnings())
+        warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
         for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
         self.warnings = warnings
@@ -179,6 +179,7 @@ class Member:
             hosting=self.hosts.account()[1],
             channels_covered=self.judging.gate.channels_covered(),
             back=self.coming_back.request(),
+            relays=self.claiming.broadcasts.relays,
             exit_rate=self.judging.exit_rate_kvb,
             exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
             dealers=self.judging.dealers(),
