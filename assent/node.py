@@ -19,7 +19,14 @@ from msgspec import Struct
 from assent._control import Process, Signer
 from cluster.admin import member_requests, replies, reports, requests, status_replies
 from cluster.admin.channel_replies import HostApproved, MemberChannel
-from cluster.admin.channel_requests import ApproveExit, ApproveHost
+from cluster.admin.channel_requests import (
+    ApproveChannels,
+    ApproveExit,
+    ApproveHost,
+    GetMemberNeeds,
+    MemberNeeds,
+    UseSettings,
+)
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.payee_requests import GetPayeeNames, ListPayees, ProposePayee
 from cluster.admin.pending import (
@@ -126,6 +133,28 @@ class Node(Process):
     def approve_host(self, wallet: str, host: str, signer: Signer) -> HostApproved:
         """Approve the coordinator that a client has named as a channel wallet's host. It takes t members' approvals."""
         return self._call_as_owner(ApproveHost(wallet, host), signer)
+
+    def member_needs(self, subject_id: str) -> MemberNeeds:
+        """Return what the owner has to choose before approving a proposed channel wallet."""
+        return self._call(GetMemberNeeds(_id(subject_id)))
+
+    def approve_channels(
+        self,
+        subject_id: str,
+        signer: Signer,
+        *,
+        cap: str,
+        dealer: str = "",
+        peers: str = "none",
+        accept_unreviewed: bool = False,
+    ) -> None:
+        """Approve a proposed channel wallet with a cap such as `0.015btc`, its dealer, and who may open channels."""
+        self._call_as_owner(ApproveChannels(_id(subject_id), accept_unreviewed, cap, dealer, peers), signer)
+
+    def use_settings(self, digest: bytes, signer: Signer) -> None:
+        """Make the node use the chain backends, proxy and listener in config.yaml, whose hash is `digest`."""
+        if self._call_as_owner(UseSettings(digest), signer).is_new:
+            self.require_running()  # it answers again once it has reconnected with them
 
     def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
         """Tell the node that the system clock is correct, after the node has stopped trusting it.

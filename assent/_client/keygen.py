@@ -27,6 +27,7 @@ from cluster.protocol.roster.roster import (
     digest,
     wallet_keys,
 )
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter, CharterMember, check_charter
 from cluster.protocol.wallets.wallet import Wallet, check_named_wallets
 
@@ -200,6 +201,8 @@ def make_wallet(
             for identity, node in view.nodes.items():
                 name = roster.name_of(identity)
                 commands = _OWNER_COMMANDS.get(node.reach, "") if manual else ""
+                if commands and node.reach == "copy-awaited" and is_channel_wallet(charter):
+                    commands += ", unless `assent approve` is waiting there"
                 commands = commands.format(charter=charter_id.hex()[:16], wallet=charter.name, node=name)
                 event = KeygenProgressed(name, node.reach, commands)
                 if states.get(identity) != event:

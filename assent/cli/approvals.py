@@ -9,6 +9,7 @@ import click
 
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.inbox.devices import answer, show
+from assent.cli.inbox.member_options import MemberOptions, member_options
 from assent.cli.inbox.reply import Reply
 from assent.cli.member.options import fingerprint_option, yes_option
 from assent.cli.owner import confirm, owner_signer
@@ -66,6 +67,7 @@ def pending(call: Call, *, gatherer: str) -> None:
         "nodes (for scripts). Only mainnet asks for that, and no other option implies it."
     ),
 )
+@member_options
 @person_rescue
 @_out_option
 @click.argument("subject", metavar="ID")
@@ -80,18 +82,36 @@ def approve(
     accept_unreviewed: bool,
     gatherer: str,
     out: Path | None,
+    **member: str,
 ) -> None:
     """Approve a payment, a payee, a wallet, or a change of policy or members.
 
     ID is at least the first 8 hex digits of an id from `assent pending`. For a payment it may also be its txid, its
     payment id or its key. Only the first device knows the last two, so elsewhere they need your confirmation.
 
+    For a channel wallet it asks what this member still needs, waits for the other owners, and verifies a backup. With
+    --yes or a passphrase option, it does only what the options say.
+
     \b
     Examples:
       assent approve 3f9a1c07
       assent approve 3f9a1c07 --number 42
     """
-    answer(call, Reply(subject, True, yes, number, words, accept_unreviewed, payee_files, gatherer, out=out))
+    answer(
+        call,
+        Reply(
+            subject,
+            True,
+            yes,
+            number,
+            words,
+            accept_unreviewed,
+            payee_files,
+            gatherer,
+            out,
+            MemberOptions(**member),
+        ),
+    )
 
 
 @click.command()

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from msgspec import Struct
+
 from cluster.admin.channel_replies import HostApproved, MemberChannel
-from cluster.admin.request_fields import Id, Text
+from cluster.admin.request_fields import Flag, Id, Text
 from cluster.admin.requests import Request
 
 
@@ -21,3 +23,41 @@ class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
     needs_proof = True
     wallet: Text
     host: Text
+
+
+class MemberNeeds(Struct, frozen=True):
+    """`dealers` are those that the owner may name, and `terms_fault` says why the owner may set no terms, or is ""."""
+
+    has_oracles: bool
+    dealers: list[str]
+    terms_fault: str
+
+
+class GetMemberNeeds(Request[MemberNeeds], frozen=True, tag="member-needs"):
+    """Ask what the owner has to choose before approving a proposed channel wallet."""
+
+    id: Id
+
+
+class ApproveChannels(Request[MemberNeeds], frozen=True, tag="approve-channels"):
+    """Approve a proposed channel wallet, with the cap, dealer and peers of its first policy at this node."""
+
+    needs_proof = True
+    id: Id
+    accept_unreviewed: Flag
+    cap: Text
+    dealer: Text
+    peers: Text
+
+
+class SettingsTaken(Struct, frozen=True):
+    """`is_new` is False if the node already ran with these settings."""
+
+    is_new: bool
+
+
+class UseSettings(Request[SettingsTaken], frozen=True, tag="use-settings"):
+    """Take up the chain backends, proxy and listener in config.yaml, whose `settings_digest` is `digest`."""
+
+    needs_proof = True
+    digest: Id

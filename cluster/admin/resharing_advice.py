@@ -39,7 +39,7 @@ _HOLDS = {
     ),
     "unfit": (
         "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend "
-        "or oracles; there, run `assent chain use URL --node` if it has neither, and restart it"
+        "or oracles; there, run `assent chain use URL --node` if it has neither, and otherwise see `assent doctor`"
     ),
     "locked": "unlock {node}, so that it can do its part",
 }

@@ -10,9 +10,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.admin.channel_requests import SettingsTaken, UseSettings
 from cluster.admin.member_requests import OpenFurtherInvitation, OpenInvitation
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
+from cluster.errors import StateError
 from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
@@ -105,7 +107,7 @@ class _Reports:
 
 
 class _NodeProcess:
-    """Assembles a node, its storage and its connections: at the start, and after each change of the roster."""
+    """Assembles a node, its storage and its connections: at the start, and for a new roster or new settings."""
 
     _driver: Driver
 
@@ -123,10 +125,12 @@ class _NodeProcess:
         self._anchor = anchor_of(party, keys)
         self.imports = LateImports(HOME, PACKAGES)
         self._previous: Node | None = None
+        self._config = party.config
 
     def assemble(self, stack: ExitStack) -> Assembled:
         """Build everything for the current roster. Closing `stack` releases it."""
         party, keys, reports = self._party, self._keys, self._reports
+        party.config = self._config
         archive = stack.enter_context(closing(Archive(party.store)))
         node = self._node(archive)
         endpoints = _connected(party, self._rescuers, keys, stack)
@@ -168,7 +172,12 @@ class _NodeProcess:
         handler = answers(self._driver, self._verbs(node, links), status, self.imports.guarded)
         where = (*(entry.endpoint for entry in party.coordinators), *self._rescuers.values())
         started = Ready("node", party.config.name, node.roster.network, where, bool(active_policies(party)))
-        return Assembled(self._driver, handler, started, lambda: node.next_roster is not None)
+        return Assembled(
+            self._driver,
+            handler,
+            started,
+            lambda: node.next_roster is not None or self._config is not party.config,
+        )
 
     def _do(self, act: Callable[[Now, bytes], Step]) -> None:
         self._driver.do(act)
@@ -219,9 +228,20 @@ class _NodeProcess:
                 query("evidence", lambda request, now: _evidence_of_node(party, node).handle(request)),
                 Verb(OpenInvitation, Proof.NONE, invite),
                 Verb(OpenFurtherInvitation, Proof.NONE, invite),
+                Verb(UseSettings, Proof.OWNER, self._use_settings),
             ]
         )
         return verbs
+
+    def _use_settings(self, request: UseSettings, now: Now, entropy: bytes) -> Result:
+        from cluster.process.live_settings import next_config
+
+        if self.imports.is_replaced():  # assembling would then end the process
+            raise StateError("Assent was upgraded since the node started; restart it", code="restart-needed")
+        config = next_config(self._party.datadir, self._config, request.digest)
+        if is_new := config != self._config:
+            self._config = config
+        return SettingsTaken(is_new), None
 
 
 def _open_invitation(

@@ -106,7 +106,7 @@ def test_the_node_of_a_device_has_a_backend_of_its_own(tmp_path, assent):
         assent("chain", "use", where(one))
         assert read_config(node).chain == ()
         assert "--node" in assent("chain", "test", "--node", code=9)[1]
-        assert "assent stop" in assent("chain", "use", where(other), "--node")[1]
+        assert "when it starts" in assent("chain", "use", where(other), "--node")[1]
     assert (read_config(client).chain, read_config(node).chain) == (
         (NodeBackend(where(one)),),
         (NodeBackend(where(other)),),

@@ -1,9 +1,13 @@
 """Makes channel wallets in a `World`, as `assent channel setup` proposes them."""
 
 from msgspec.structs import replace
+from worlds.controlled import code_of
 
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.log import Anchored
+from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import spec_for_channels
+from cluster.signer.node.owner_commands import Answer
 
 
 def equip(world, *names):
@@ -29,3 +33,16 @@ def make_channel_wallet(world):
         return world.make_wallet(1, "channels")
     finally:
         del world.charter
+
+
+def refused_approval(world, name):
+    """Propose a channel wallet, and return the code with which a node refuses it or its owner's approval."""
+    charter = channel_charter(world)
+    view, subject = world.propose(charter), digest(encode(charter))
+    assert world.run(lambda: view.codes or world.node(name).plan(subject))
+    if view.codes:
+        [code] = view.codes
+        return code
+    code = code_of(lambda: world.answer(name, Answer(subject, True)))
+    assert world.node(name).plan(subject).stage == "proposed"
+    return code

@@ -1,4 +1,4 @@
-"""Test a chain backend, and save it in config.yaml."""
+"""Test a chain backend."""
 
 from __future__ import annotations
 
@@ -14,9 +14,8 @@ from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import Config
-from cluster.process.config_edit import store_chain
 
-__all__ = ["BackendReport", "check_backend", "use_backend"]
+__all__ = ["BackendReport", "check_backend", "check_new_backend"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +42,8 @@ def check_backend(progress: Progress, datadir: DataDir, config: Config) -> Backe
     return BackendReport(where, tip, rate, tuple(warnings), time.monotonic() - started)
 
 
-def use_backend(progress: Progress, datadir: DataDir, config: Config) -> BackendReport | None:
-    """Test the chain backend and proxy given in `config`, and save them in config.yaml if they work.
+def check_new_backend(progress: Progress, datadir: DataDir, config: Config) -> BackendReport | None:
+    """Test the chain backend and proxy given in `config`, before they are saved in config.yaml.
 
     Return the test's result, or None if there was no backend to test. That happens when `config` names no
     backend on a signing node or on regtest, because neither has a default backend.
@@ -55,5 +54,4 @@ def use_backend(progress: Progress, datadir: DataDir, config: Config) -> Backend
             report = check_backend(progress, datadir, config)
         except ChainError as error:
             raise ChainError(f"{error}; config.yaml was not changed", code=error.code) from None
-    store_chain(datadir, config.chain, config.socks)
     return report

@@ -31,8 +31,8 @@ _MIN_MEMBERS = 3
 _ADVICE = {
     "channel-device": "a phone or an air-gapped signer cannot be a member, so name other nodes with --members",
     "channel-no-anchor": "each member needs an anchor, so add one as `assent doctor` there says, and restart twice",
-    "channel-no-backend": "each member must see the chain, so run `assent chain use URL --node` there and restart it, "
-    "or name oracles with `use: filters` in its policy",
+    "channel-no-backend": "a member runs an older release and cannot see the chain, so upgrade it, or run "
+    "`assent chain use URL --node` there and restart it; then run this command again",
     "channel-few-backends": "more members than may be hostile need a chain backend, so run `assent chain use URL "
     "--node` on another and restart it, or try again in a minute if they have just started",
     "channel-oracles": "the host's device and the members that may be hostile hold too many of a member's oracle "

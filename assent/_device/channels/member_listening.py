@@ -1,42 +1,32 @@
-"""Sets the address at which a node listens for the other members of its channel wallets."""
+"""Checks the address at which a node listens for the other members of its channel wallets."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import replace
 
+from assent.node import Node
 from cluster.errors import UsageError
-from cluster.io.storage.datadir import DataDir
-from cluster.io.transport import check_endpoint, listening_at
+from cluster.io.transport import check_endpoint
 from cluster.io.transport.profile import loopback_of
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_member_listen
+from cluster.process.config import Config
+from cluster.process.live_settings import bind_of, check_port
 
-__all__ = ["DEFAULT_PORT", "MemberListening", "set_member_listening"]
+__all__ = ["DEFAULT_PORT", "with_listener"]
 
 DEFAULT_PORT = 7715
 
 
-@dataclass(frozen=True, slots=True)
-class MemberListening:
-    """What config.yaml now says. `endpoint` and `bind` are "" for a node that does not listen."""
-
-    endpoint: str
-    bind: str
-    has_backend: bool
-
-
-def set_member_listening(datadir: DataDir, address: str, bind: str = "") -> MemberListening:
-    """Store `HOST[:PORT]` as the node's public endpoint, or remove it if `address` is "". It applies after a restart.
+def with_listener(node: Node, config: Config, address: str, bind: str = "") -> Config:
+    """Return `config` with `HOST[:PORT]` as the node's public endpoint, or with none if `address` is "".
 
     Raises:
         UsageError: the data directory is no node's, or nobody could connect to the address.
-        ConfigError: an address is malformed.
+        ConfigError: an address is malformed, or the node runs and could not listen there.
     """
-    config = read_config(datadir)
     if config.role != "node":
         raise UsageError(
-            f"{datadir.path} is a {config.role}'s data directory; run this on a member of the channel wallet",
+            f"{node.datadir.path} is a {config.role}'s data directory; run this on a member of the channel wallet",
             code="wrong-role",
         )
     endpoint = address and check_endpoint(_with_port(address, str(DEFAULT_PORT)))
@@ -48,8 +38,10 @@ def set_member_listening(datadir: DataDir, address: str, bind: str = "") -> Memb
         )
     port = endpoint.rpartition(":")[2]
     bind = bind and check_endpoint(check_endpoint(_with_port(bind, port), listen=True))
-    store_member_listen(datadir, endpoint, bind)
-    return MemberListening(endpoint, bind or listening_at(endpoint), bool(config.chain))
+    chosen = replace(config, member_listen=endpoint, bind=bind)
+    if node.is_running():
+        check_port(bind_of(chosen), bind_of(config))
+    return chosen
 
 
 def _with_port(address: str, port: str) -> str:

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import click
 
-from assent._device.channels.member_listening import DEFAULT_PORT, set_member_listening
-from assent.cli.call import Call, common
+from assent._device.channels.member_listening import DEFAULT_PORT, with_listener
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
+from assent.cli.node_settings import apply_settings
 from assent.events import Level
+from assent.node import Node
 from cluster.errors import UsageError
+from cluster.process.config import read_config
+from cluster.process.live_settings import bind_of
 
 __all__ = ["listen"]
 
 
 @click.command(epilog=LIMITS)
 @common
+@passphrase_options
 @click.argument("address", default="", metavar="[HOST[:PORT]]")
 @click.option(
     "--bind",
@@ -30,7 +35,7 @@ def listen(call: Call, *, address: str, bind: str, off: bool) -> None:
 
     HOST is the name, IP address or onion service by which the others reach this machine, and PORT is 7715 by default.
     At least two members must listen, or one more than may be hostile. Only the members' keys are admitted, and they
-    learn the address by themselves, also when it changes.
+    learn the address by themselves, also when it changes. With the passphrase, a running node applies it at once.
 
     \b
     Examples:
@@ -45,20 +50,24 @@ def listen(call: Call, *, address: str, bind: str, off: bool) -> None:
             code="listen-required",
         )
     datadir = call.locate()
-    done = set_member_listening(datadir, address, bind)
-    call.output.talk(f"  saved in {datadir.config_file}")
-    call.output.talk("  restart the node to apply this: `assent stop`, then `assent run`")
-    if done.endpoint:
+    config = with_listener(Node(datadir), read_config(datadir), address, bind)
+    endpoint, is_applied = config.member_listen, apply_settings(call, datadir, config)
+    if endpoint and not is_applied:
         call.output.talk(
             "  if it runs as a system service, run `assent service install` again to allow the port"
         )
-    if done.endpoint and not done.has_backend:
+    if endpoint and not config.chain:
         call.output.talk(
             "  warning: a listener counts only with its own chain backend; run `assent chain use URL --node`",
             Level.WARNING,
         )
-    text = f"the other members will reach this node at {done.endpoint}, and it will listen at {done.bind}"
+    text = f"the other members will reach this node at {endpoint}, and it will listen at {bind_of(config)}"
     call.output.give(
-        {"endpoint": done.endpoint, "bind": done.bind, "config": str(datadir.config_file)},
-        text if done.endpoint else "this node will not listen for other members",
+        {
+            "endpoint": endpoint,
+            "bind": bind_of(config),
+            "config": str(datadir.config_file),
+            "applied": is_applied,
+        },
+        text if endpoint else "this node will not listen for other members",
     )

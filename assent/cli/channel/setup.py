@@ -27,8 +27,8 @@ __all__ = ["setup"]
 _PROPOSAL_LIFE_S = 24 * 3600
 
 _ON_MAINNET = (
-    "On mainnet, each owner must first write `total` under `channels:` in this wallet's policy, and no book may be "
-    "dealt on the host's device; `assent pages hold-a-channel` has the steps."
+    "On mainnet, each member needs a cap, and no book may be dealt on the host's device; "
+    "`assent pages hold-a-channel` has the steps."
 )
 
 
@@ -79,11 +79,11 @@ def setup(
 ) -> None:
     """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
 
-    It has its own key, so a flaw in channels cannot reach the other wallets. Each member needs an anchor and its own
-    chain backend, or oracles with `use: filters` in its policy. Each owner approves it and verifies a backup, as for
-    `assent keygen`. Members and the host can be replaced later, but no member can be added.
+    It has its own key, so a flaw in channels cannot reach the other wallets. Each owner runs `assent approve`
+    once, which sets that member's chain backend and listener and verifies its backup.
+    Members and the host can be replaced later, but no member can be added.
 
-    On mainnet, you and each owner acknowledge that channels are unreviewed, and each owner then writes a cap.
+    On mainnet, you and each owner acknowledge that channels are unreviewed, and each owner sets a cap.
 
     \b
     Examples:
@@ -131,11 +131,7 @@ def _print_wallet(output: Output, wallet: Wallet, roster: Roster, charter_id: by
     lines = (
         f"channel wallet {name} is ready: {quorum_words(group.t, group.n, group.f)}",
         f"dealing key, for an air-gapped dealer: {dealing_key(wallet)}",
-        "Next:",
-        f"  1. `assent receive --wallet {name}`: send the channel's amount, and 50,000 sat more for a forced close",
-        "     (170,000 sat more if you also want to be paid through it)",
-        "  2. `assent channel deal`: make one book for each channel",
-        "  3. `assent channel open NODE@HOST:PORT AMOUNT`",
+        "Next: `assent channel open NODE@HOST:PORT AMOUNT`, or `assent channel accept` to let a peer open one",
         *((_ON_MAINNET,) if group.network == "mainnet" else ()),
     )
     output.give(facts, "\n".join(lines))

@@ -57,6 +57,8 @@ def answer(call: Call, reply: Reply) -> None:
         raise UsageError(
             "only an air-gapped signer writes its answer to a folder; leave out --out", code="wrong-role"
         )
+    if kind != "node":
+        reply.member.require_none()
     match kind:
         case "approver":
             from assent.cli.inbox import approver

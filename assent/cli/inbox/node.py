@@ -23,6 +23,7 @@ from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import (
     Approvals,
     ChangeShown,
+    CopyAwaited,
     DecisionResult,
     Matter,
     PayeeProposed,
@@ -48,6 +49,12 @@ def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the owner names, and approve or refuse it."""
     node = Node(call.locate())
     found = find_at_node(node, reply.typed_id)
+    if reply.approves and isinstance(found.entry, WalletProposed | CopyAwaited):
+        from assent.cli.inbox.member import approve_as_member
+
+        if approve_as_member(call, node, found.entry, reply):
+            return
+    reply.member.require_none()
     if isinstance(found.entry, PayeeProposed):
         require_open(found.entry, consent=reply.approves)
     if isinstance(found.entry, MemberChange):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from assent.cli.call import Call
+from assent.cli.inbox.member_options import MemberOptions
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused
 
@@ -30,6 +31,7 @@ class Reply(Struct, frozen=True):
     payee_files: tuple[Path, ...] = ()
     gatherer: str = ""
     out: Path | None = None
+    member: MemberOptions = MemberOptions()
 
     def confirm(self, call: Call, found: Found[object], question: str) -> None:
         """Have an approval confirmed. Without a person to ask, the typed id must mean `found` beyond doubt."""

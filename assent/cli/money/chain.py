@@ -8,9 +8,11 @@ from pathlib import Path
 
 import click
 
-from assent._client.backend.backend import BackendReport, check_backend, use_backend
-from assent.cli.call import Call, common
+from assent._client.backend.backend import BackendReport, check_backend, check_new_backend
+from assent._device.node_settings import save_settings
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
+from assent.cli.node_settings import apply_settings
 from assent.events import Level
 from cluster.errors import ChainError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -51,6 +53,7 @@ def test(call: Call, *, node: bool) -> None:
 
 @chain.command()
 @common
+@passphrase_options
 @click.argument("urls", nargs=-1, required=True, metavar="URL...")
 @click.option(
     "--cookie-file",
@@ -95,7 +98,7 @@ def use(
     an Electrum server. Several backends must agree about the chain.
 
     Give the word `default` as the URL to remove the setting. A client then uses public Bitcoin nodes, and a
-    signing node uses no backend.
+    signing node uses no backend. With the passphrase, a running node applies the change at once.
 
     \b
     Examples:
@@ -108,11 +111,13 @@ def use(
         urls, Network(config.network), Credentials(cookie_file, password_file, certificate)
     )
     config = replace(config, chain=backends, socks=proxy_of(socks) if socks else config.socks)
-    report = use_backend(call.output.report, datadir, config)
+    report = check_new_backend(call.output.report, datadir, config)
     facts, text = ({"nodes": ""}, "no chain backend is set") if report is None else _render(call, report)
-    call.output.talk(f"  saved in {datadir.config_file}")
     if config.role == "node":
-        call.output.talk("  restart the node to apply this: `assent stop`, then `assent run`")
+        facts["applied"] = apply_settings(call, datadir, config)
+    else:
+        save_settings(datadir, config)
+        call.output.talk(f"  saved in {datadir.config_file}")
     call.output.give({**facts, "config": str(datadir.config_file)}, text)
 
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from cluster.admin.channel_requests import ApproveExit, ApproveHost
+from cluster.admin.channel_requests import ApproveChannels, ApproveExit, ApproveHost, GetMemberNeeds
 from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Result, Verb
 from cluster.errors import StateError, UsageError
@@ -48,6 +48,20 @@ def _approve(node: Node, request: ApproveExit | ApproveHost, now: Now, entropy: 
     return approve_host(node, request, now, entropy)
 
 
+def _join(node: Node, request: GetMemberNeeds | ApproveChannels, now: Now, entropy: bytes) -> Result:
+    from cluster.features.channels.admin.joining import answer_request
+
+    return answer_request(node, request, now, entropy)
+
+
+def _verbs(node: Node) -> list[Verb]:
+    return [
+        *(Verb(kind, Proof.OWNER, partial(_approve, node)) for kind in (ApproveExit, ApproveHost)),
+        Verb(GetMemberNeeds, Proof.NONE, partial(_join, node)),
+        Verb(ApproveChannels, Proof.OWNER, partial(_join, node)),
+    ]
+
+
 def _status(node: Node, now: Now) -> dict[str, object]:
     from cluster.features.channels.admin.facts import channel_wallets
 
@@ -66,7 +80,7 @@ CHANNELS = Controlled[Node](
     "channels",
     _load,
     lambda node, wallet_id: is_channel_member(node.keygen.wallets[wallet_id].charter, node.me),
-    lambda node: [Verb(kind, Proof.OWNER, partial(_approve, node)) for kind in (ApproveExit, ApproveHost)],
+    _verbs,
     _status,
     _alarms,
 )

@@ -98,6 +98,10 @@ AirGap = tuple[tuple[int, ...], bool]
 STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", tuple[tuple[int, ...], bool])
 VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", STATUS_AIR_GAP.type)
 
+ChannelTerms = tuple[int, str, tuple[bytes, ...] | None]
+"""For a channel wallet's first policy: the cap in satoshis, the dealer or "", and the peers, or None for anyone."""
+CHANNEL_TERMS: Field[ChannelTerms] = Field(80, "CharterAnswered", "terms", ChannelTerms)
+
 INVOICE_TOKEN = Field(101, "InvoiceRecord", "token", bytes)
 DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)
 
@@ -114,6 +118,7 @@ FIELDS: tuple[Field[Any], ...] = (
     ATTEMPT_LIFE,
     STATUS_AIR_GAP,
     VOTES_AIR_GAP,
+    CHANNEL_TERMS,
     INVOICE_TOKEN,
     DESCRIPTION_HASH,
 )

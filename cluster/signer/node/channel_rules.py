@@ -8,6 +8,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.attempt import Attempt
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.tails import ChannelTerms
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness
 from cluster.protocol.wallets.charter import Charter
@@ -21,10 +22,15 @@ class ChannelKeygen(Protocol):
     def check_proposal(self, charter: Charter, spec: ChannelSpec, roster: Roster, fitness: Fitness) -> None:
         """Raise BadMessage unless the wallet's shape is allowed, and this node can do a member's work."""
 
-    def check_view(
-        self, charter: Charter, roster: Roster, me: bytes, fitness: Fitness, profiles: Profiles
+    def check_policy(
+        self, charter: Charter, roster: Roster, me: bytes, profiles: Profiles, terms: ChannelTerms | None
     ) -> None:
-        """Raise BadMessage unless this node can make the wallet's policy, and can watch channels."""
+        """Raise BadMessage unless this node can make the wallet's policy, with oracles that it can rely on."""
+
+    def check_approval(
+        self, charter: Charter, fitness: Fitness, profiles: Profiles, *, is_accepted: bool
+    ) -> None:
+        """Raise Refused unless the owner has acknowledged any risk, and this node can watch channels."""
 
     def policy_lines(self, plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
         """Tell the owner which policy this node will apply to the wallet."""

@@ -30,6 +30,7 @@ from cluster.protocol.messages.kinds import (
     RecoveryAck,
     SignedMessage,
 )
+from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION, ChannelTerms
 from cluster.protocol.records.journal import (
     CharterAnswered,
     CharterRecord,
@@ -137,11 +138,11 @@ class KeygenHandler:
             turn.ask(self.question(plan))
         self._repeat(plan, message.header.sender, turn)
 
-    def _check_channels(self, charter: Charter) -> None:
+    def _check_channels(self, charter: Charter, terms: ChannelTerms | None = None) -> None:
         if (spec := channel_spec(charter)) is not None:
             rules = self._channel_rules()
             rules.check_proposal(charter, spec, self._roster, self.fitness())
-            rules.check_view(charter, self._roster, self._me, self.fitness(), self._profiles)
+            rules.check_policy(charter, self._roster, self._me, self._profiles, terms)
 
     def _channel_rules(self) -> ChannelKeygen:
         if (rules := self.load_channel_rules()) is None:
@@ -316,10 +317,18 @@ class KeygenHandler:
 
     # Owner commands.
 
-    def answer(self, subject: bytes, yes: bool, turn: Turn, *, accepts_unreviewed: bool = False) -> str:
+    def answer(
+        self,
+        subject: bytes,
+        yes: bool,
+        turn: Turn,
+        *,
+        accepts_unreviewed: bool = False,
+        terms: ChannelTerms | None = None,
+    ) -> str:
         """Store the owner's reply to a wallet proposal and return its new stage.
 
-        Raises ValueError if it is too late, and Refused if a channel wallet on mainnet lacks `accepts_unreviewed`.
+        Raises ValueError if it is too late, and Refused if this node cannot be a member of the channel wallet yet.
         """
         plan = self.plans[subject]
         if plan.stage is not Stage.PROPOSED:
@@ -329,10 +338,17 @@ class KeygenHandler:
         if plan.expires_at_ms < turn.now.wall_ms:
             raise ValueError("the proposal has expired")
         if yes and is_channel_wallet(plan.charter):
-            from cluster.protocol.wallets.channel_shape import check_acknowledged
-
-            check_acknowledged(plan.charter, is_accepted=accepts_unreviewed)
-        turn.store(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
+            try:
+                self._check_channels(plan.charter, terms)
+            except BadMessage as bad:
+                raise ValueError(str(bad)) from None
+            self._channel_rules().check_approval(
+                plan.charter, self.fitness(), self._profiles, is_accepted=accepts_unreviewed
+            )
+        record = CharterAnswered(turn.now.wall_ms, subject, yes)
+        turn.store(
+            CHANNEL_TERMS.put(record, terms, [TAIL_REVISION]) if terms else record, plan.charter.wallet_id
+        )
         for coordinator in turn.coordinators:
             self._repeat(plan, coordinator, turn)
         return plan.stage

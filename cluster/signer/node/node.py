@@ -217,7 +217,13 @@ class Node(Handlers):
         if self.policies.knows(answer.subject):
             self._answer_change(answer, turn)
         elif answer.subject in self.keygen.plans:
-            self.keygen.answer(answer.subject, answer.yes, turn, accepts_unreviewed=answer.accepts_unreviewed)
+            self.keygen.answer(
+                answer.subject,
+                answer.yes,
+                turn,
+                accepts_unreviewed=answer.accepts_unreviewed,
+                terms=answer.terms,
+            )
         elif answer.subject in self.signing.tickets.whole:
             self.signing.verdicts.answer(answer, turn)
         elif (ended := self.signing.tickets.trace(answer.subject)) is not None:

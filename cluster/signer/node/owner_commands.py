@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from cluster.protocol.members.exchange import Offer
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.tails import ChannelTerms
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.shadow import SetShadow
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -55,6 +56,7 @@ class Answer:
     accepts_unreviewed: bool = False
     payees: PayeeLists = NO_PAYEES
     has_read_all: bool = False
+    terms: ChannelTerms | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,7 +77,7 @@ class MemberSockets:
             reason = str(error) if error.code == "cannot-listen" else "its port failed the self-check"
             return (
                 f"the other members cannot connect to this node ({reason}); free the port, or correct the address "
-                "with `assent channel listen` and restart"
+                "with `assent channel listen`"
             )
         return ""
 

@@ -146,8 +146,7 @@ class Standing:
         if (count := len(self.listeners)) < self.need:
             lacks.append(
                 f"{self.need} members with a chain backend must listen for the others, and {count} "
-                f"{'does' if count == 1 else 'do'}, so run `assent channel listen HOST` on {self.need - count} more "
-                "and restart"
+                f"{'does' if count == 1 else 'do'}, so run `assent channel listen HOST` on {self.need - count} more"
             )
         elif self.unaware:
             lacks.append(

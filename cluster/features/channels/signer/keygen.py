@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from cluster.errors import Refused
 from cluster.features.channels.signer.policy import channel_policy_lines, first_channel_policy
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, stored_message
+from cluster.protocol.messages.tails import ChannelTerms
 from cluster.protocol.oracles.independence import blinding_fault
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, check_channel_shape
+from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, check_acknowledged, check_channel_shape
 from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness, channel_spec
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.wallet_proposals import WalletProposal
+from policy.profile.oracles import OracleRule
 
 
 def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness: Fitness) -> None:
@@ -31,31 +34,45 @@ def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness:
         )
 
 
-def check_view(charter: Charter, roster: Roster, me: bytes, fitness: Fitness, profiles: Profiles) -> None:
-    """Raise BadMessage unless this node can make the wallet's policy and watch channels, by a backend or by oracles."""
-    spec, own = channel_spec(charter), profiles.profile_for(NO_WALLET)
-    assert spec is not None  # the caller has checked
+def check_policy(
+    charter: Charter, roster: Roster, me: bytes, profiles: Profiles, terms: ChannelTerms | None
+) -> None:
+    """Raise BadMessage unless this node can make the wallet's policy, and nobody could deceive it by its oracles."""
     try:
-        first_channel_policy(profiles, charter.network, (roster.name_of(me),), charter.wallet_id, 0)
+        first_channel_policy(profiles, charter.network, (roster.name_of(me),), charter.wallet_id, 0, terms)
     except ValueError:  # with the copied rules, it can exceed the size of a policy file
         raise BadMessage(
             "channel-shape", "this node's rules cannot be copied; give its own policy a `channels` section"
         ) from None
-    rule = own.oracles if own is not None and own.oracles and own.oracles.by_filters else None
+    rule = _oracles(profiles)
     if rule is not None and (fault := blinding_fault(rule, roster, charter, me, {})):
         raise BadMessage("channel-oracles", fault)
+
+
+def check_approval(charter: Charter, fitness: Fitness, profiles: Profiles, *, is_accepted: bool) -> None:
+    """Raise Refused unless the owner has acknowledged any risk, and this node can watch channels by now."""
+    check_acknowledged(charter, is_accepted=is_accepted)
+    spec = channel_spec(charter)
+    assert spec is not None  # the caller has checked
     if fitness.has_backend:
         return
-    if rule is None:
-        raise BadMessage(
-            "channel-no-backend",
-            "a member of a channel wallet needs a chain backend, or oracles with `use: filters` in its policy",
+    if _oracles(profiles) is None:
+        raise Refused(
+            "a member of a channel wallet needs a chain backend, or oracles with `use: filters` in its policy; "
+            "approve it with `assent approve ID --chain URL`",
+            code="channel-no-backend",
         )
     if (count := sum(member.identity in fitness.others_with_backend for member in charter.members)) <= spec.f:
-        raise BadMessage(
-            "channel-few-backends",
-            f"{spec.f + 1} members need a chain backend to broadcast for this one, and {count} show one",
+        raise Refused(
+            f"{spec.f + 1} members need a chain backend to broadcast for this one, and {count} show one; approve on "
+            "those first and here a minute later, or give this node one with --chain URL",
+            code="channel-few-backends",
         )
+
+
+def _oracles(profiles: Profiles) -> OracleRule | None:
+    own = profiles.profile_for(NO_WALLET)
+    return own.oracles if own is not None and own.oracles and own.oracles.by_filters else None
 
 
 def policy_lines(plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
@@ -67,7 +84,9 @@ def store_first_policy(plan: WalletProposal, roster: Roster, profiles: Profiles,
     """Store the policy of a channel wallet whose key has just been made."""
     charter = plan.charter
     dealers = _dealers(plan, roster)
-    record = first_channel_policy(profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms)
+    record = first_channel_policy(
+        profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms, plan.terms
+    )
     if record is not None:
         turn.store(record, charter.wallet_id)
 

@@ -6,6 +6,7 @@ It applies at once, since the wallet has no address yet. Every later change take
 from __future__ import annotations
 
 from cluster.features.channels.signer.carried_rules import with_own_rules
+from cluster.protocol.messages.tails import ChannelTerms
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
@@ -25,8 +26,7 @@ channels:
   dealers: {{{dealers}}}
   max: 0.16btc
   funding: {{window: 7d, sum: 0.5btc}}
-  accept: {{from: anyone, min: 100_000sat, count: 9, window: 7d}}
-  peer_delay: 1008
+{terms}  peer_delay: 1008
   our_delay: 2016
   reserve: 200_000sat
   commitment_rate: {commitment_rate}
@@ -64,7 +64,9 @@ change:
 
 _DEALER_CAP = '"{}": 0.5btc'
 
-_NEEDS_CAP = "on mainnet this node approves no channel until you have written `channels.total` in that policy"
+_NEEDS_CAP = (
+    "on mainnet this node approves no channel until you have set a cap, `channels.total` in that policy"
+)
 
 _ORACLES = (
     "without a chain backend this node watches channels by the oracles of its policy; it cannot check who holds their "
@@ -72,7 +74,9 @@ _ORACLES = (
 )
 
 
-def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ...]) -> Texts | None:
+def first_channel_texts(
+    profiles: Profiles, network: str, dealers: tuple[str, ...], terms: ChannelTerms | None = None
+) -> Texts | None:
     """Return the built-in policy with these dealers, or None if the node's own policy already has `channels:`.
 
     It is as hard to change as the node's own policy, and stays receive-only if that is. It keeps that policy's rescue,
@@ -84,11 +88,13 @@ def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ..
     is_receive_only, layer = False, own
     while layer is not None:
         is_receive_only, layer = is_receive_only or layer.receive_only.value, layer.base
+    cap_sats, dealer, peers = terms or (0, "", None)
     text = _BUILT_IN.format(
+        terms=_terms_text(cap_sats, peers),
         network=network,
         commitment_rate=rate(MAINNET_COMMITMENT_RATE if network == "mainnet" else COMMITMENT_RATE),
         receive_only=str(is_receive_only).lower(),
-        dealers=", ".join(map(_DEALER_CAP.format, dict.fromkeys(dealers))),
+        dealers=", ".join(map(_DEALER_CAP.format, [dealer] if dealer else dict.fromkeys(dealers))),
         change=_change_text(ChangeRule() if own is None else rule_of(own)),
     )
     if own is None:
@@ -97,10 +103,15 @@ def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ..
 
 
 def first_channel_policy(
-    profiles: Profiles, network: str, dealers: tuple[str, ...], wallet_id: bytes, wall_ms: int
+    profiles: Profiles,
+    network: str,
+    dealers: tuple[str, ...],
+    wallet_id: bytes,
+    wall_ms: int,
+    terms: ChannelTerms | None = None,
 ) -> PolicyRecord | None:
     """Return the record to store together with a new channel wallet, or None if the node's own policy applies."""
-    texts = first_channel_texts(profiles, network, dealers)
+    texts = first_channel_texts(profiles, network, dealers, terms)
     if texts is None or wallet_id in profiles.kept:
         return None
     return profiles.entry_of(texts, wallet_id, at_ms=wall_ms, policy_ms=wall_ms)
@@ -123,6 +134,12 @@ def channel_policy_lines(profiles: Profiles, network: str, dealers: tuple[str, .
         *cap,
         *oracles,
     )
+
+
+def _terms_text(cap_sats: int, peers: tuple[bytes, ...] | None) -> str:
+    who = "anyone" if peers is None else _quoted(tuple(f"node:{peer.hex()}" for peer in peers))
+    accept = "" if peers == () else f"  accept: {{from: {who}, min: 100_000sat, count: 9, window: 7d}}\n"
+    return accept + (f"  total: {cap_sats:_}sat\n" if cap_sats else "")
 
 
 def _change_text(rule: ChangeRule) -> str:

@@ -4,7 +4,7 @@ from contextlib import nullcontext
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_keys import channel_charter, equip, make_channel_wallet
+from worlds.channel_keys import channel_charter, equip, make_channel_wallet, refused_approval
 from worlds.nodes import OPEN, started
 from worlds.paper_money import POLICY
 from worlds.policed import PolicedWorld
@@ -83,7 +83,7 @@ def test_a_node_without_an_anchor_refuses(world):
 
 def test_a_node_without_a_chain_backend_refuses(world):
     world.restart("node1")
-    assert refusal(world, channel_charter(world)) == ("channel-no-backend",)
+    assert refused_approval(world, "node1") == "channel-no-backend"
 
 
 def test_a_phone_or_an_air_gapped_signer_refuses(world):

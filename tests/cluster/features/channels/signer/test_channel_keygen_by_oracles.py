@@ -1,7 +1,7 @@
 """A node without a chain backend joins a channel wallet only if its oracles and its fellows can make up for that."""
 
 import pytest
-from worlds.channel_keys import channel_charter, equip, make_channel_wallet
+from worlds.channel_keys import channel_charter, equip, make_channel_wallet, refused_approval
 from worlds.oracles import DEEP, chain_section, oracle_key
 from worlds.policed import FRIENDS, PolicedWorld
 
@@ -55,9 +55,7 @@ def test_a_node_with_oracles_joins_and_keeps_them_in_the_wallet_s_policy(monkeyp
     ids=["statements", "one backend", "one member's oracle", "the host's and a member's"],
 )
 def test_a_node_refuses_if_it_could_be_blinded_or_nobody_would_broadcast(policy, backends, code):
-    world = prepared(policy, backends)
-    view = world.propose(channel_charter(world))
-    assert world.run(lambda: bool(view.codes)) and view.codes == (code,)
+    assert refused_approval(prepared(policy, backends), SMALL) == code
 
 
 def test_a_key_under_another_name_counts_once_a_member_claims_it():
