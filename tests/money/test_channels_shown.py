@@ -26,6 +26,7 @@ from assent.events import ignore
 from assent.phone.channels import channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
@@ -72,6 +73,7 @@ def host(home, pocket, monkeypatch):
 
 def test_the_offered_phases_and_endings_are_those_of_the_host():
     assert (list(assent.ChannelPhase), list(assent.ChannelEnding)) == (list(Phase), list(Ending))
+    assert list(assent.ChannelCondition) == list(Condition)
 
 
 def test_the_default_wallet_shows_the_certified_channels_to_a_program_with_the_passphrase(host):

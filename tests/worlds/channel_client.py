@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
+from worlds.forwarding import send_terms
 from worlds.homely import PASS
 from worlds.paper_money import PaperNode
 from worlds.wire import Envelope
@@ -96,7 +97,7 @@ def lay_down(root, patch, kind=Hosted):
     """Return a cluster with an open channel and a wallet `vault`, and write its client to `root`/made."""
     cluster = kind()
     cluster.savings = cluster.make_wallet(1)
-    cluster.accept()
+    send_terms(cluster.accept())
     cluster.stop("client")
     patch.chdir(root)
     (root / "pass").write_text("correct horse\n")

@@ -127,7 +127,8 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
         yield f"  ours, before fees: {sats(channel.ours_sats)}; the peer's: {sats(channel.theirs_sats)}"
     if channel.min_send_msat:
         yield f"  {_can_move(channel)} in one payment"
-        yield f"  smallest payment: {exact_amount(channel.min_send_msat)} out, {exact_amount(channel.min_receive_msat)} in"
+        out, inward = exact_amount(channel.min_send_msat), exact_amount(channel.min_receive_msat)
+        yield f"  smallest payment: {out} out, {inward} in"
     if channel.funding_txid is not None and channel.phase is not ChannelPhase.FAILED:
         yield f"  funding: {channel.funding_txid}:{channel.funding_vout}"
     if channel.has_exit and channel.ending is None and channel.phase is not ChannelPhase.FAILED:

@@ -23,7 +23,7 @@ from worlds.prometheus import REPOSITORY, promtool, values_in
 
 from assent._client.backups.copies import _marker
 from assent._client.channels.health import health_of, without_host
-from assent._client.channels.movable import movable
+from assent._client.channels.totals import totals_of
 from assent._client.service_config import NotifyConfig
 from assent._device import doctor
 from assent._device.channels import checks as channel_checks
@@ -257,7 +257,7 @@ def test_the_missing_sats_are_exactly_what_mends_the_exit_coins():
     status = replace(cluster.status(), state=replace(cluster.status().state, channels=(low,)))
     figures = health_of(cluster.wallet, cluster.roster, status, None)
     assert (figures.books[0].locks_left, found(figures)["book-low"]) == (282, "warning")
-    assert "book-low" in [warning.code for warning in movable(status, 3).warnings]
+    assert "book-low" in [warning.code for warning in totals_of(status, 3).warnings]
     assert found(without_host(cluster.wallet, figures)) == {"host-away": "warning"}
 
 

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 from worlds import channel_log
 
-from assent._client.channels.movable import movable
-from cluster.features.channels.host.status import _NO_COINS, _uncovered
+from assent._client.channels.totals import totals_of
+from cluster.features.channels.host.status import _NO_COINS, uncovered_channels
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from lightning.log.queries import receivable_msat
@@ -29,7 +29,7 @@ def state():
 @pytest.mark.parametrize("covered", [0, 1, 2])
 def test_only_the_largest_channels_that_the_coins_cover_are_counted(state, covered):
     members = SimpleNamespace(channels_covered=lambda: covered)
-    uncovered = _uncovered(SimpleNamespace(records=SimpleNamespace(state=state), members=members))
+    uncovered = uncovered_channels(SimpleNamespace(records=SimpleNamespace(state=state), members=members))
     hosted = tuple(
         HostedChannel(
             each.id, each.proposal.peer, 1, we_fund=False, phase=Phase.OPEN, is_connected=True,
@@ -37,7 +37,7 @@ def test_only_the_largest_channels_that_the_coins_cover_are_counted(state, cover
         )
         for each in state.channels
     )  # fmt: skip
-    figures = movable(Status(bytes(33), state, awake=(0, 1, 2), channels=hosted), 3)
+    figures = totals_of(Status(bytes(33), state, awake=(0, 1, 2), channels=hosted), 3)
     small_msat, large_msat = map(receivable_msat, state.channels)
     assert 3_000_000 < small_msat < large_msat
     assert figures.receivable_msat == (2_999_999, large_msat, small_msat + large_msat)[covered]
