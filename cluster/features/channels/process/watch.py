@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Source, Tip
 from cluster.errors import ClusterError
+from cluster.features.channels.process.broadcast_attempts import Attempt, summarise
 from cluster.features.channels.process.scan import ChannelScan
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
@@ -29,7 +30,7 @@ from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
 if TYPE_CHECKING:
-    from cluster.features.channels.signer.claiming import ChainWork, Claiming
+    from cluster.features.channels.signer.claiming import Broadcasts, ChainWork, Claiming
     from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ChannelWatch"]
@@ -37,20 +38,7 @@ __all__ = ["ChannelWatch"]
 POLL_S, REGTEST_POLL_S = 5.0, 1.0
 """The pause between two looks at the chain. On regtest, blocks come on demand and somebody is waiting."""
 
-RETRY_S = 30.0
-"""The pause before a transaction that no backend took is offered again without a new block."""
-
 _MAX_FEERATE = 2**32 - 1
-
-
-@dataclass(slots=True)
-class _Offer:
-    """The last broadcast of a channel's transactions. `failure` is why one of them was not taken."""
-
-    tip: bytes
-    txids: tuple[bytes, ...]
-    at_s: float
-    failure: str
 
 
 @dataclass(slots=True)
@@ -59,7 +47,7 @@ class _Followed:
 
     scan: ChannelScan
     wallet_db: WalletDb
-    offers: dict[bytes, _Offer] = field(default_factory=dict)
+    offers: dict[bytes, Attempt] = field(default_factory=dict)
     refused: dict[Outpoint, int] = field(default_factory=dict)
     coins_version: object = None
     coins: tuple[tuple[WalletCoin, ...], dict[bytes, int]] = field(default_factory=lambda: ((), {}))
@@ -76,6 +64,7 @@ class ChannelWatch:
         # Each of these mappings is written by one thread only, and replaced as a whole.
         self._work: Mapping[bytes, tuple[PublicWallet, ChainWork]] = {}
         self._sights: Mapping[bytes, tuple[Sight, Now]] = {}
+        self._broadcasts: Mapping[bytes, Broadcasts] = {}
         self._given: dict[bytes, Sight] = {}
         self._followed: dict[bytes, _Followed] = {}
         self._closes: dict[bytes, dict[bytes, Tx]] = {}
@@ -84,7 +73,7 @@ class ChannelWatch:
         self._rate: tuple[bytes, int] = (b"", 0)
         self._rate_failure = ""
         self.trouble = ""
-        """Why the last look at the chain failed or a transaction was not taken, or ""."""
+        """Why the last look at the chain failed or a broadcast reached no backend, or ""."""
         self._wake, self._closing = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="channels", daemon=True)
         self._thread.start()
@@ -104,6 +93,9 @@ class ChannelWatch:
                 claiming.see(*seen)
                 has_news |= seen[0] is not self._given.get(wallet.wallet_id)
                 self._given[wallet.wallet_id] = seen[0]
+            broadcasts = self._broadcasts.get(wallet.wallet_id, claiming.broadcasts)
+            has_news |= broadcasts != claiming.broadcasts
+            claiming.broadcasts = broadcasts
         return has_news
 
     def close(self) -> None:
@@ -154,8 +146,9 @@ class ChannelWatch:
                 }
             finally:  # an exit must go out even if the backend cannot serve the scan
                 has_more |= _broadcast(source, tip, followed, work)
+                self._broadcasts = {**self._broadcasts, wallet_id: summarise(followed.offers)}
         offers = (offer for followed in self._followed.values() for offer in followed.offers.values())
-        self.trouble = next((offer.failure for offer in offers if offer.failure), self._rate_failure)
+        self.trouble = next((offer.outage for offer in offers if offer.outage), self._rate_failure)
         return has_more
 
     def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
@@ -234,13 +227,16 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
         key = min(due, key=lambda key: offers[key].at_s if key in offers else 0.0)
         last = offers.get(key)
         # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
-        taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
+        taken = last.txids if last is not None and last.tip == tip.hash and not last.faults else ()
         offered = [tx for tx in wanted[key] if tx.txid() not in taken]
         failures = _offer_all(source, offered)
         remote = {held.tx.txid() for held in work.held.get(key, ()) if held.is_remote_anchor}
         _note_refusals(followed.refused, offered, failures.keys(), remote, tip.height)
-        failure = next((why for txid, why in reversed(failures.items()) if txid not in remote), "")
-        offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, failure)
+        txids = tuple(tx.txid() for tx in wanted[key])
+        held = [item.tx for item in work.held.get(key, ()) if item.kind is None and item.tx.txid() in txids]
+        number = last.number + 1 if last is not None and last.faults and last.txids == txids else 1
+        faults = {txid: fault for txid, fault in failures.items() if txid not in remote}
+        offers[key] = Attempt(tip.hash, txids, now_s, held, faults, number)
     return len(due) > 1
 
 
@@ -269,7 +265,7 @@ def _note_refusals(
             refused.pop(coin, None)
 
 
-def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, str]:
+def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, ChainFault]:
     """Broadcast transactions, parents first, and return by txid why any were not taken.
 
     A commitment's fee is fixed, so a full mempool takes it only together with its anchor child.
@@ -285,16 +281,16 @@ def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, str]:
     return failures
 
 
-def _is_due(offer: _Offer | None, tip: Tip, txs: Sequence[Tx], now_s: float) -> bool:
+def _is_due(offer: Attempt | None, tip: Tip, txs: Sequence[Tx], now_s: float) -> bool:
     if offer is None or (offer.tip, offer.txids) != (tip.hash, tuple(tx.txid() for tx in txs)):
         return True
-    return bool(offer.failure) and now_s - offer.at_s >= RETRY_S
+    return offer.is_due_again(now_s)
 
 
-def _offer(source: Source, tx: Tx) -> str:
-    """Broadcast a transaction, and return why it was not taken, or ""."""
+def _offer(source: Source, tx: Tx) -> ChainFault | None:
+    """Broadcast a transaction, and return why it was not taken, or None."""
     try:
         source.offer(tx.to_bytes())
     except ChainFault as fault:
-        return f"transaction {tx.txid()[::-1].hex()} of a channel: {fault}"
-    return ""
+        return fault
+    return None
