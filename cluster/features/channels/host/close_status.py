@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.errors import one_line
 from cluster.features.channels.host.closing import ANSWER_MS, signed_fee_sats
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.peers import Talk
@@ -17,11 +18,15 @@ from lightning.bolt3.tx import Tx
 from lightning.htlc_deadlines import live_htlcs
 from lightning.terms import Htlc
 from lightning.values import Refusal
+from lightning.views import Ending
 
 NO_OFFER_MS = 600_000
 """How long a peer has to offer a close after both sides have sent `shutdown`."""
 
 UNCONFIRMED_BLOCKS = 36
+
+_MAX_QUOTED_CHARS = 220
+"""Leaves room for our advice in the line."""
 
 
 def note_signed(hosted: Hosted) -> None:
@@ -52,7 +57,7 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
     what = "the forced close" if is_forced else f"the close with a fee of {signed_fee_sats(hosted):,} sat"
     refusals = [relay.refusal for relay in relays if relay.refusal]
     if len(relays) - len(refusals) <= f < len(refusals):
-        reason = max(refusals, key=refusals.count)
+        reason = one_line(max(refusals, key=refusals.count))[:_MAX_QUOTED_CHARS]
         return Refusal(Trouble.CLOSE_NOT_RELAYED, f'nodes refuse {what}: "{reason}"; {_remedy(hosted)}')
     blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
     if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
@@ -64,8 +69,13 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
 def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
     """Return why a mutual close is not signed, although the peer is connected."""
     note, close, attempts, now_ms = hosted.note, talk.close, hosted.close, hosted.wallet.context.now_ms
-    if not talk.is_live or (note.closing is None and not note.is_shut_down):
+    if note.closing is None and not note.is_shut_down:
         return None
+    if not talk.is_live:
+        is_late = talk.stall is not None and now_ms - talk.stall[1] >= ANSWER_MS // 2
+        text = "the peer is connected, but has not resumed the channel and may have forgotten it"
+        advice = f"if that lasts, run {_command(hosted)} {WITH_FORCE}"
+        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; {advice}") if is_late else None
     if htlcs := live_htlcs(hosted.channel):
         return _waiting_for(hosted, htlcs)
     if close.has_sent_shutdown and (close.offer or close.their_script is None):
@@ -75,7 +85,7 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         what = f"signed our close with a fee of {close.fee_sats:,} sat" if close.offer else "agreed to close"
         return Refusal(
             Trouble.CLOSE_UNANSWERED,
-            f"the peer has not {what}{f' ({warning.reason})' if warning else ''}, so the host reconnects and asks "
+            f"the peer has not {what}{f' ({warning.reason[:_MAX_QUOTED_CHARS]})' if warning else ''}, so the host reconnects and asks "
             f"again; if that lasts, run {_command(hosted)} {WITH_FORCE}",
         )
     if note.closing is not None or attempts.idle_since_ms is None:
@@ -93,6 +103,9 @@ def _waiting_for(hosted: Hosted, htlcs: set[Htlc]) -> Refusal:
     ours = (f"our payment {it.id.hex()[:12]}" for it in payments if it.payment_hash == last.payment_hash)
     name = next(ours, f"the payment with hash {last.payment_hash.hex()[:12]}")
     others = f", and for {len(htlcs) - 1} more" if len(htlcs) > 1 else ""
+    if hosted.wallet.members.tip() > last.expiry:
+        text = f"the peer has not ended {name}, which expired at block {last.expiry:,}"
+        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; run {_command(hosted)} {WITH_FORCE}")
     return Refusal(
         Trouble.CLOSE_WAITS,
         f"the close waits for {name} of {last.msat // 1000:,} sat, which can stay open until block "
@@ -128,8 +141,10 @@ def _command(hosted: Hosted) -> str:
 def _signed(hosted: Hosted) -> bytes:
     """Return the newest signed close, unless a block has spent the funding coin."""
     note = hosted.note
-    is_spent = hosted.logged is None or (note.view is not None and note.view.closing_height)
-    return b"" if is_spent else note.exit_tx or note.mutual_tx
+    if hosted.logged is None or (note.view is not None and note.view.closing_height):
+        return b""
+    is_forced = note.view is not None and note.view.ending not in (None, Ending.MUTUAL)
+    return note.exit_tx or (b"" if is_forced else note.mutual_tx)
 
 
 def _relays(hosted: Hosted) -> list[Relay]:

@@ -72,7 +72,7 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
 
 
 def _start_over(hosted: Hosted, talk: Talk) -> None:
-    """Reconnect. An offer uses up the peer's closee nonce, and only its signature or a new `shutdown` brings another."""
+    """Reconnect. An offer uses up the peer's closee nonce, and only its signature or `shutdown` brings another."""
     hosted.close.unanswered += 1
     hosted.close.warning = talk.warning
     talk.connection.hang_up()

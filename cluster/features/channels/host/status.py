@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.close_status import chain_trouble, peer_trouble, progress_of
 from cluster.features.channels.host.closing import closes_by_itself, is_retried
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
@@ -83,7 +84,8 @@ def phase_of(hosted: Hosted) -> Phase:
     if note.exit_tx:
         return Phase.FORCE_CLOSING
     if channel.stage is Stage.FUNDED:
-        return Phase.CLOSING if note.is_shut_down else Phase.OPEN
+        is_approved = note.closing is not None and note.closing.is_approved
+        return Phase.CLOSING if note.is_shut_down or is_approved else Phase.OPEN
     return {Stage.CLOSED: Phase.CLOSED, Stage.ABANDONED: Phase.FAILED}.get(channel.stage, Phase.PENDING)
 
 
@@ -116,6 +118,7 @@ def _live(workers: ChannelWorkers, uncovered: Collection[bytes]) -> HostedChanne
         funding=None if terms is None else (terms.txid, terms.vout),
         view=note.view,
         trouble=_trouble(workers, phase, uncovered),
+        close=progress_of(hosted),
     )
 
 
@@ -145,7 +148,7 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
     if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
         is_unpublished = hosted.note.exit_tx and not hosted.published
         refusal = workers.publish.trouble if is_unpublished else None
-        refusal = refusal or (None if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
+        refusal = refusal or (chain_trouble(hosted) if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
         return None if refusal is None else shown(refusal)
     at_ms, now_ms = hosted.troubled_at_ms, hosted.wallet.context.now_ms
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
@@ -168,14 +171,15 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
     if not wallet.log.is_working:
         return wallet.log.obstacle() if wallet.context.is_settled else None
     if hosted.note.mutual_tx and hosted.note.closing is None:
-        return None if hosted.published else workers.publish.trouble
+        return chain_trouble(hosted) if hosted.published else workers.publish.trouble
     if talk is None or hosted.is_peer_silent:
         is_known = talk is not None or hosted.note.peer in wallet.peers.failures or not hosted.note.address
         return unreachable(hosted) if is_known else None
     if is_retried(hosted, talk) and hosted.close_errors <= 1:
         return None
     # One failure is usually mended by other signers within a second.
-    return talk.trouble or (workers.main.trouble if workers.main.failures > 1 else None) or talk.warning
+    failure = workers.main.trouble if workers.main.failures > 1 else None
+    return talk.trouble or failure or peer_trouble(hosted, talk) or talk.warning
 
 
 def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
