@@ -246,7 +246,7 @@ def _links(health: ChannelHealth) -> Iterator[ChannelFinding]:
             "channel-needs-host", CRITICAL if health.has_host is False else WARNING, text, do
         )
     if health.cannot_listen:
-        do = "free the port, or choose another with `assent channel listen HOST:PORT`, and restart"
+        do = "free the port, or choose another with `assent channel listen HOST:PORT`"
         yield ChannelFinding("channel-link-down", WARNING, health.cannot_listen, do)
     for member in health.members:
         if member.is_awake and member.link in {"connecting", "refused"}:
