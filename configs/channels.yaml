@@ -35,6 +35,7 @@ tiers:
     when:
       funds_channel: true
       sent_up_to: 0.02btc
+      # A 2-of-3 or 3-of-5 asks after half of this, and a 3-of-4 after two thirds.
       velocity: {window: 7d, sum: 0.2btc, fees: 400_000sat}
       fee_up_to: 50_000sat
     then: approve
@@ -43,6 +44,7 @@ tiers:
       by_channel: true
       pays_only: anyone
       sent_up_to: 50_000sat
+      # A 3-of-4 asks after 133_333sat, and a 3-of-5 after 150_000sat. Fees and approved invoices count too.
       velocity: {window: 24h, sum: 200_000sat, per: kind}
     then: approve
   - name: everything   # larger channels and invoices, and transactions out of this wallet

@@ -254,8 +254,10 @@ def test_it_is_as_hard_to_change_as_the_nodes_own_policy(name):
 
 def test_a_policy_with_its_own_section_is_not_replaced():
     assert first_channel_policy(node_with("channels"), "regtest", ("thief",), WALLET, 5) is None
-    assert "thief" not in " ".join(channel_policy_lines(node_with("channels"), "regtest", ("thief",)))
-    assert "thief" in " ".join(channel_policy_lines(node_with("solo"), "regtest", ("thief",)))
+    assert "thief" not in " ".join(
+        channel_policy_lines(node_with("channels"), "regtest", ("thief",), w=3, n=3)
+    )
+    assert "thief" in " ".join(channel_policy_lines(node_with("solo"), "regtest", ("thief",), w=3, n=3))
 
 
 def protections(profile):

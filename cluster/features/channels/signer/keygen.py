@@ -11,7 +11,7 @@ from cluster.protocol.oracles.independence import blinding_fault
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, check_acknowledged, check_channel_shape
-from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness, channel_spec
+from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness, channel_quorum, channel_spec
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.wallet_proposals import WalletProposal
@@ -77,7 +77,8 @@ def _oracles(profiles: Profiles) -> OracleRule | None:
 
 def policy_lines(plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
     """Tell the owner which policy this node will apply to a proposed channel wallet."""
-    return channel_policy_lines(profiles, plan.charter.network, _dealers(plan, roster))
+    charter, dealers = plan.charter, _dealers(plan, roster)
+    return channel_policy_lines(profiles, charter.network, dealers, w=channel_quorum(charter), n=charter.n)
 
 
 def store_first_policy(plan: WalletProposal, roster: Roster, profiles: Profiles, turn: Turn) -> None:

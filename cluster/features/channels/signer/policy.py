@@ -14,7 +14,7 @@ from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE
 from policy.profile.oracles import MAX_AGE_MS, OracleRule
 from policy.profile.profile import ChangeRule
-from policy.profile.wording import duration, rate
+from policy.profile.wording import duration, rate, sats
 
 _BUILT_IN = """\
 schema: 1
@@ -117,18 +117,21 @@ def first_channel_policy(
     return profiles.entry_of(texts, wallet_id, at_ms=wall_ms, policy_ms=wall_ms)
 
 
-def channel_policy_lines(profiles: Profiles, network: str, dealers: tuple[str, ...]) -> tuple[str, ...]:
+def channel_policy_lines(
+    profiles: Profiles, network: str, dealers: tuple[str, ...], *, w: int, n: int
+) -> tuple[str, ...]:
     """Tell an owner who is asked to approve a channel wallet which policy this node will apply to it."""
     own = profiles.profile_for(NO_WALLET)
     oracles = (_ORACLES,) if own is not None and own.oracles and own.oracles.by_filters else ()
     cap = (_NEEDS_CAP,) if network == "mainnet" else ()
     if first_channel_texts(profiles, network, dealers) is None:
         return ("this node's own policy applies to it, with its `channels` section", *cap, *oracles)
+    daily_sats = 200_000 * (w - 1) // (n - 1)  # `payments_part` of the built-in budget
     return (
         "this node applies the built-in policy `channels` to it, instead of its own: it funds channels of up to "
         "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "
-        "until 200_000sat in a day, and asks you about every other payment, or the approvers of your own policy; "
-        "your rescue address and deny rules are copied",
+        f"until {sats(daily_sats)} in 24 hours, counting fees and invoices that you approved, and asks you about "
+        "every other payment, or the approvers of your own policy; your rescue address and deny rules are copied",
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
         *cap,

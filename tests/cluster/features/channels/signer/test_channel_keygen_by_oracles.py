@@ -35,7 +35,8 @@ def test_a_node_with_oracles_joins_and_keeps_them_in_the_wallet_s_policy(monkeyp
     wallet = make_channel_wallet(world)
     assert not world.node(SMALL).chain.has_backend
     told = (
-        channel_policy_lines(world.node(name).policies.profiles, "regtest", ()) for name in (SMALL, "node0")
+        channel_policy_lines(world.node(name).policies.profiles, "regtest", (), w=3, n=3)
+        for name in (SMALL, "node0")
     )
     assert ["cannot check" in lines[-1] for lines in told] == [True, False]
     kept = world.node(SMALL).policies.profiles.profile_for(wallet.wallet_id)
