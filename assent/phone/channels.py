@@ -7,30 +7,47 @@ from collections.abc import Iterable
 from msgspec import convert
 from msgspec.structs import asdict
 
+from assent._client.books.channels import channel_funds
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
 from assent._client.channels.results import Channel, ChannelPhase, ChannelWallet
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, open_wallet
+from assent.events import ignore
 from assent.phone.reports import short
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.requests.channel_payloads import (
     MAX_CHANNEL_WALLETS,
     MAX_CHANNELS_SHOWN,
+    MAX_WARNINGS,
+    AbilitiesShown,
+    AbilityShown,
     ChannelMemberShown,
     ChannelShown,
     ChannelsShown,
     ChannelWalletShown,
+    WalletAbilities,
 )
 
-__all__ = ["channels_shown", "unanswered", "wallet_shown"]
+__all__ = ["abilities_shown", "unanswered", "wallet_shown"]
 
 _ENDED = (ChannelPhase.CLOSED, ChannelPhase.FAILED)
 
 
-def channels_shown(datadir: DataDir, keys: ConnectionKeys) -> ChannelsShown:
+def abilities_shown(datadir: DataDir, keys: ConnectionKeys) -> AbilitiesShown:
     """Ask the host of each channel wallet. One that fails does not hide the others."""
-    names = list(stored_channel_wallets(datadir))[:MAX_CHANNEL_WALLETS]
-    return ChannelsShown(tuple(_fetched(datadir, keys, name) for name in names))
+    listed, abilities = [], []
+    for name in list(stored_channel_wallets(datadir))[:MAX_CHANNEL_WALLETS]:
+        try:
+            wallet = fetch_channel_wallet(datadir, keys, name)
+        except ClusterError as error:
+            listed.append(ChannelWalletShown(name, error.code))
+        else:
+            listed.append(wallet_shown(wallet))
+            abilities.append(_abilities(wallet, _sums(datadir, name)))
+    return AbilitiesShown(ChannelsShown(tuple(listed)), tuple(abilities))
 
 
 def unanswered(names: Iterable[str], code: str) -> ChannelsShown:
@@ -39,9 +56,8 @@ def unanswered(names: Iterable[str], code: str) -> ChannelsShown:
 
 
 def wallet_shown(wallet: ChannelWallet) -> ChannelWalletShown:
-    """Convert a wallet. Certified channels are kept first, so that no host can crowd them out with invented ones."""
-    kept = sorted(wallet.channels, key=lambda channel: (not channel.is_certified, channel.phase in _ENDED))
-    ordered = sorted(kept[:MAX_CHANNELS_SHOWN], key=lambda channel: channel.phase in _ENDED)
+    """Convert a wallet."""
+    ordered = _ordered(wallet)
     return ChannelWalletShown(
         wallet.wallet,
         threshold=wallet.threshold,
@@ -49,15 +65,33 @@ def wallet_shown(wallet: ChannelWallet) -> ChannelWalletShown:
         height=wallet.height,
         members=tuple(ChannelMemberShown(m.name, m.is_awake, short(m.trouble)) for m in wallet.members),
         channels=tuple(map(_channel_shown, ordered)),
-        left_out=len(kept) - len(ordered),
+        left_out=len(wallet.channels) - len(ordered),
     )
 
 
-def _fetched(datadir: DataDir, keys: ConnectionKeys, name: str) -> ChannelWalletShown:
-    try:
-        return wallet_shown(fetch_channel_wallet(datadir, keys, name))
-    except ClusterError as error:
-        return ChannelWalletShown(name, error.code)
+def _ordered(wallet: ChannelWallet) -> list[Channel]:
+    """Keep certified channels first, so that no host can crowd them out with invented ones."""
+    kept = sorted(wallet.channels, key=lambda channel: (not channel.is_certified, channel.phase in _ENDED))
+    return sorted(kept[:MAX_CHANNELS_SHOWN], key=lambda channel: channel.phase in _ENDED)
+
+
+def _abilities(wallet: ChannelWallet, sums: tuple[int, ...]) -> WalletAbilities:
+    each = tuple(_ability(channel, channel.condition.value) for channel in _ordered(wallet))
+    return WalletAbilities(wallet.wallet, _ability(wallet, None), each, *sums)
+
+
+def _ability(subject: Channel | ChannelWallet, condition: str | None) -> AbilityShown:
+    warnings = tuple(short(warning.message) for warning in subject.warnings[:MAX_WARNINGS])
+    return AbilityShown(subject.sendable_msat // 1000, subject.receivable_msat // 1000, warnings, condition)
+
+
+def _sums(datadir: DataDir, name: str) -> tuple[int, ...]:
+    with opened(datadir, "client") as party:
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        with open_wallet(ignore, datadir, known, party) as wallet:
+            funds = channel_funds(wallet.ledger)
+    sums = () if funds is None else (funds.opening_sats, funds.in_flight_sats, funds.closing_sats)
+    return tuple(max(0, sats) for sats in sums)
 
 
 def _channel_shown(channel: Channel) -> ChannelShown:

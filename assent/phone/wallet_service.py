@@ -17,7 +17,7 @@ from assent.events import Progress
 from assent.phone import reports
 from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
-from assent.phone.channels import channels_shown
+from assent.phone.channels import abilities_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning
 from assent.phone.lists import listed
@@ -31,7 +31,12 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    ChannelsShown,
+    GetAbilities,
+    GetChannels,
+)
 from cluster.protocol.requests.invoice_payloads import (
     GetLightning,
     InvoiceWishes,
@@ -122,8 +127,8 @@ class PhoneWalletService:
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
             return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
-        if isinstance(wish, GetChannels):
-            return channels_shown(self.datadir, self.keys) if self._may_look(sender) else ChannelsShown(())
+        if isinstance(wish, GetChannels | GetAbilities):
+            return self._channels(sender) if isinstance(wish, GetAbilities) else self._channels(sender).listed
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
         return self._use_wallet(sender, request.wallet_id, wish)
@@ -159,6 +164,11 @@ class PhoneWalletService:
             lane = lane_for_newcomer(party, entry, sender)
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
+
+    def _channels(self, sender: bytes) -> AbilitiesShown:
+        if not self._may_look(sender):
+            return AbilitiesShown(ChannelsShown(()))
+        return abilities_shown(self.datadir, self.keys)
 
     def _may_look(self, sender: bytes) -> bool:
         """Return True if a device may read any wallet. It may then see the channels, of which no phone is a member."""

@@ -8,7 +8,7 @@ from functools import partial
 
 from assent._client.members.boards import barred_parties
 from assent.events import Progress
-from assent.phone.channels import channels_shown
+from assent.phone.channels import abilities_shown
 from assent.phone.lightning import answer_dashboard
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
@@ -53,7 +53,9 @@ class DeviceRequests:
 
             return self._queue(lambda: answer_listing(self._datadir, self._keys, str(request.get("wallet"))))
         if request.get("do") == "channels":
-            return self._queue(lambda: encode(channels_shown(self._datadir, self._keys)))
+            return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys).listed))
+        if request.get("do") == "abilities":
+            return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys)))
         if request.get("do") == "invoices":
             wallet, wish = str(request.get("wallet")), str(request.get("wish"))
             return self._queue(lambda: answer_dashboard(self._datadir, self._keys, wallet, wish))

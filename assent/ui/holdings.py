@@ -25,7 +25,12 @@ from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.tails import named_fields
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    ChannelsShown,
+    GetAbilities,
+    GetChannels,
+)
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import (
@@ -105,9 +110,12 @@ class Holdings:
 
     def channels(self, name: str, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
-        if fresh:
-            shown = ask(self.service, name, GetChannels(), ChannelsShown)
-            self._channels.note(shown, time.time_ns() // 1_000_000)
+        known, now_ms = self._channels, time.time_ns() // 1_000_000
+        if fresh and not known.gets_abilities:
+            known.note(ask(self.service, name, GetChannels(), ChannelsShown), now_ms)
+        if fresh and known.wants_abilities(now_ms):
+            with known.asking(now_ms):
+                known.note_abilities(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
         return self._channels.facts()
 
     def alarms(self) -> Facts:

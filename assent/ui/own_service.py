@@ -38,7 +38,12 @@ from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    ChannelsShown,
+    GetAbilities,
+    GetChannels,
+)
 from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.phone_requests import Result, Wish
@@ -94,6 +99,8 @@ class OwnService:
         """Answer a request. Errors are raised, and not returned."""
         if isinstance(wish, GetChannels):
             return self._channels()
+        if isinstance(wish, GetAbilities):
+            return self._abilities()
         if isinstance(wish, InvoiceWishes):
             return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
@@ -114,6 +121,15 @@ class OwnService:
         except ClusterError as error:
             return identity, unanswered(names, error.code)
         return identity, decode(bytes.fromhex(str(answer)), ChannelsShown)
+
+    def _abilities(self) -> tuple[bytes, AbilitiesShown]:
+        try:
+            answer = control_call(self.datadir.control_socket, {"do": "abilities"})["answer"]
+        except ClusterError:  # the service is older, or the list says what is wrong
+            identity, listed = self._channels()
+            return identity, AbilitiesShown(listed)
+        with opened(self.datadir, "client") as party:
+            return party.part.identity, decode(bytes.fromhex(str(answer)), AbilitiesShown)
 
     def _lightning(self, name: str, wish: InvoiceWishes, owner: Owner | None) -> tuple[bytes, Result]:
         """Store a payment with the owner's keys, and leave all else to the running wallet service."""

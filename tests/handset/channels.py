@@ -6,10 +6,13 @@ from msgspec.structs import replace
 
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    AbilityShown,
     ChannelMemberShown,
     ChannelShown,
     ChannelsShown,
     ChannelWalletShown,
+    WalletAbilities,
 )
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 80
@@ -23,6 +26,7 @@ OPEN = ChannelShown(
 _SPENT = replace(OPEN, closing_txid="7c" * 32, closing_confirmations=3, is_connected=False)
 CHANNELS = (
     OPEN,
+    replace(OPEN, is_connected=False, ours_sats=0),
     replace(OPEN, phase="pending", confirmations=2, funding_txid="6b" * 32),
     replace(_SPENT, phase="force-closing", ending="our-commitment", waiting_sats=797_000, sweep_height=2_141),
     replace(OPEN, phase="closing", is_connected=False, trouble=HOSTILE, address=HOSTILE),
@@ -33,6 +37,8 @@ CHANNELS = (
     replace(_SPENT, phase="closed", ending="mutual", returned_sats=799_500),
     replace(OPEN, phase="failed", confirmations=0, trouble="the peer has no Taproot channels"),
 )
+READY = AbilityShown(780_000, 190_000, (), "ready")
+AWAY = AbilityShown(0, 0, ("the peer is not connected; check that it runs", HOSTILE), "peer-away")
 
 
 def channels(*listed, awake=3, fault=None):
@@ -42,4 +48,9 @@ def channels(*listed, awake=3, fault=None):
     known, wallet = KnownChannels(), ChannelWalletShown("channels", None, 3, 3, 2_000, members, listed)
     for shown in (wallet, replace(wallet, fault=fault)):
         known.note(ChannelsShown((shown,)), int(time.time() * 1000))
+    if fault is None:
+        each = tuple(AWAY if one.phase == "open" and not one.is_connected else READY for one in listed)
+        total = replace(READY, warnings=AWAY.warnings[: AWAY in each])
+        abilities = WalletAbilities("channels", total, each, 800_000, 2_100)
+        known.note_abilities(AbilitiesShown(ChannelsShown((wallet,)), (abilities,)), int(time.time() * 1000))
     return lambda **_: known.facts()

@@ -23,7 +23,7 @@ from worlds.shown_channels import ScriptedHost, add_channel_wallet
 import assent
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.phone.channels import channels_shown
+from assent.phone.channels import abilities_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.ability import Condition
@@ -118,7 +118,7 @@ def test_a_token_sees_the_channels_of_its_own_wallets_only(home, pocket, host):
 def test_a_host_cannot_crowd_a_certified_channel_out_of_a_phones_list(home, pocket, host):
     invented = tuple(replace(host.hosted, channel=bytes([n]) * 32) for n in range(MAX_SHOWN))
     host.status = replace(host.status, channels=invented, tip=2**32 - 1)
-    shown = channels_shown(pocket.datadir, home.world.keys["client"])
+    shown = abilities_shown(pocket.datadir, home.world.keys["client"]).listed
     [wallet] = decode(encode(shown), ChannelsShown).wallets
     assert [channel.id for channel in wallet.channels if channel.is_certified] == [host.id]
     assert (len(wallet.channels), wallet.left_out) == (MAX_CHANNELS_SHOWN, MAX_SHOWN + 1 - MAX_CHANNELS_SHOWN)

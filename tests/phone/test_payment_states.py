@@ -122,6 +122,9 @@ def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(
         "2 of 6",
         "from block 2\u202f141",
         "Not connected",
+        "Open, but the peer is away",
+        "check that it runs",
+        "In channels that are opening",
         "the dealer",
     ):
         assert text in phone.text

@@ -160,6 +160,7 @@ def test_each_query_of_the_dashboard_runs(watched: Watched) -> None:
     empty = {
         re.search(r"assent_(\w+)", query)[1] for query in queries if not watched.prometheus.values(query)
     }
+    empty = {name for name in empty if not name.startswith("channel_")}  # see test_invoices_with_lnd.py
     of_oracles = {
         "oracle_age_seconds",
         "oracle_height",

@@ -10,6 +10,7 @@ from cluster.protocol.messages.types import MAX_NODES, Code
 from cluster.protocol.requests.wallet_payloads import HexText, Payload, Sats, ShortText
 
 MAX_CHANNEL_WALLETS = 8
+MAX_WARNINGS = 3
 MAX_CHANNELS_SHOWN = 48
 """The most channels of one wallet in an answer. A wallet has at most 32 that have not ended."""
 
@@ -71,3 +72,34 @@ class ChannelsShown(Payload, frozen=True, tag="channels"):
     """The first device's channel wallets. Most clusters have none."""
 
     wallets: Annotated[tuple[ChannelWalletShown, ...], Meta(max_length=MAX_CHANNEL_WALLETS)]
+
+
+class GetAbilities(Payload, frozen=True, tag="get-abilities"):
+    """A request for the channels, and for what each can do now. A first device before release 14 cannot read it."""
+
+
+class AbilityShown(Payload, frozen=True):
+    """The largest payments that a channel, or all of a wallet's, can carry now, and what hinders them."""
+
+    sendable_sats: Sats
+    receivable_sats: Sats
+    warnings: Annotated[tuple[ShortText, ...], Meta(max_length=MAX_WARNINGS)]
+    condition: Code | None = None
+
+
+class WalletAbilities(Payload, frozen=True):
+    """Adds to a `ChannelWalletShown`, whose order `channels` has. The sums are those of `assent balance`."""
+
+    wallet: ShortText
+    total: AbilityShown
+    channels: Annotated[tuple[AbilityShown, ...], Meta(max_length=MAX_CHANNELS_SHOWN)]
+    opening_sats: Sats = 0
+    in_flight_sats: Sats = 0
+    closing_sats: Sats = 0
+
+
+class AbilitiesShown(Payload, frozen=True, tag="abilities"):
+    """The channel wallets, and the abilities of those whose host has answered."""
+
+    listed: ChannelsShown
+    wallets: Annotated[tuple[WalletAbilities, ...], Meta(max_length=MAX_CHANNEL_WALLETS)] = ()

@@ -16,7 +16,12 @@ from cluster.errors import AuthenticationError, PeerError, Refused, error_of, on
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    ChannelsShown,
+    GetAbilities,
+    GetChannels,
+)
 from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
 from cluster.protocol.requests.wallet_payloads import (
@@ -62,7 +67,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 
 _Harmless = (
-    GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
+    GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels | GetAbilities
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
     | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms
 )  # fmt: skip
@@ -113,7 +118,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | ListResult | NodeAlarms
+    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | AbilitiesShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

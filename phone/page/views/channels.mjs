@@ -1,5 +1,5 @@
 // Lightning channels: a summary for the home view, and the view with each channel. Nothing here changes a channel.
-import { hideable, money } from "../amounts.mjs";
+import { hideable, isHidden, money } from "../amounts.mjs";
 import { address, banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { has, rich, t } from "../text.mjs";
 import { ago, firstDevice, grouped, length, names, quoted, short, visible } from "../words.mjs";
@@ -47,12 +47,22 @@ function quorumTrouble(wallet) {
   return ["warn", awake(wallet) >= threshold && t("channels.too-few.can-close", { needed })];
 }
 
+const abilityRows = (can) => [[t("lightning.sendable"), hideable(can.sendable_sats)], [t("lightning.receivable"), hideable(can.receivable_sats)]];
+
+// A warning may quote the host or a peer, and may name amounts.
+const reasons = (warnings, kind = "warn") => warnings?.length > 0 && notice(kind, isHidden()
+  ? el("p", {}, t("channel.reasons.hidden"))
+  : warnings.map((text) => el("p", {}, el("bdi", {}, quoted(text)))));
+
 // Only certified balances are added up, so that a host cannot invent any.
 function totals(wallet) {
-  const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), returning = sum(wallet.channels, "waiting_sats");
+  const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), { abilities } = wallet;
+  const returning = abilities?.closing_sats || sum(wallet.channels, "waiting_sats");
   return [
     [t("channels.ours"), hideable(sum(open, "ours_sats"))],
-    ...capacityRows(wallet.lightning),
+    ...(abilities ? abilityRows(abilities.total) : capacityRows(wallet.lightning)),
+    [t("channels.opening"), abilities?.opening_sats > 0 && hideable(abilities.opening_sats)],
+    [t("channels.in-flight"), abilities?.in_flight_sats > 0 && hideable(abilities.in_flight_sats)],
     [t("channels.returning"), returning > 0 && hideable(returning)],
     [t("channels.members"), t("channels.members.count", { awake: awake(wallet), all: wallet.members.length, needed: wallet.must_stay_on })],
   ];
@@ -114,17 +124,22 @@ function more(channel) {
     ]));
 }
 
-function channelCard(channel, height) {
+// `can` is missing if the host does not answer, or the first device is older.
+function channelCard(channel, height, can) {
   const { ending, trouble } = channel, isLive = !hasEnded(channel) && !channel.closing_txid;
+  const isOpen = channel.phase === "open" && channel.is_certified, isStuck = isOpen && can && can.condition !== "ready";
+  const stuck = isStuck && t(has(`channel.condition.${can.condition}`) ? `channel.condition.${can.condition}` : "channel.condition.halted");
   return el("li", { class: "card channel" },
-    el("h3", { class: (channel.is_certified || hasEnded(channel)) && TONES[channel.phase] }, phaseOf(channel)),
+    el("h3", { class: !isStuck && (channel.is_certified || hasEnded(channel)) && TONES[channel.phase] }, stuck || phaseOf(channel)),
     has(`channel.ending.${ending}`) && el("p", {}, t(`channel.ending.${ending}`)),
     !channel.is_certified && !hasEnded(channel) && el("p", {}, t("channel.uncertified")),
-    trouble && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
+    reasons(can?.warnings, isStuck || trouble ? "warn" : "info"),
+    trouble && !can?.warnings.some((text) => text.includes(trouble)) && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
     facts([
       [t("channel.peer"), el("code", {}, peerName(channel.peer))],
       [t("channel.capacity"), hideable(channel.sats)],
       [t("channel.ours"), isLive && channel.ours_sats !== null && hideable(channel.ours_sats)],
+      ...(isOpen && can ? abilityRows(can) : []),
       [t("channels.returning"), comingBack(channel, height)],
       [t("channel.returned"), channel.returned_sats > 0 && hideable(channel.returned_sats)],
       confirmationRow(channel),
@@ -140,6 +155,7 @@ function walletCard(wallet) {
     faultNotice(wallet),
     kind && notice(kind, el("b", {}, t("channels.too-few")), text && el("p", {}, text)),
     wallet.at_ms > 0 && facts([...totals(wallet), [t("channels.members.asleep"), names(asleep)]]),
+    reasons(wallet.abilities?.total.warnings),
     wallet.members.map(({ name, trouble }) => trouble && el("p", { class: "claim" }, rich("channels.members.says", { name: visible(name), text: el("bdi", {}, quoted(trouble)) }))),
     wallet.at_ms > 0 && !wallet.channels.length && el("p", { class: "soft" }, t("channels.none")));
 }
@@ -154,7 +170,7 @@ export async function channels(app) {
       wallets.map((wallet) => [
         walletCard(wallet),
         wallet.lightning && [lightningButtons(app, wallet.lightning), lightningActivity(app, wallet.lightning)],
-        wallet.channels.length > 0 && [el("h2", {}, t("channels.each")), el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(one, wallet.height)))],
+        wallet.channels.length > 0 && [el("h2", {}, t("channels.each")), el("ul", { class: "channels" }, wallet.channels.map((one, at) => channelCard(one, wallet.height, wallet.abilities?.channels[at])))],
         wallet.left_out > 0 && el("p", { class: "foot" }, t("channels.left-out", { count: wallet.left_out })),
       ]),
       wallets.length > 0 && el("p", { class: "foot" }, t("channels.source")),

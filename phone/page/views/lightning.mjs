@@ -9,7 +9,7 @@ import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
 const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
 const SIGNS = { in: "+", out: "−" };
-const INVOICE_TONES = { open: "open", paid: "in", expired: "stopped" };
+const INVOICE_TONES = { open: "open", paid: "in", expired: "stopped", cancelled: "stopped" };
 
 export const statusOfInvoice = ({ status }) => (Object.hasOwn(INVOICE_TONES, status) ? status : "open");
 

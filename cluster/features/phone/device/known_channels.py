@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from msgspec.structs import replace
 
+from cluster.errors import ClusterError
 from cluster.features.phone.device.first_device import Facts, fields_of
-from cluster.protocol.requests.channel_payloads import ChannelsShown, ChannelWalletShown
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsShown, ChannelWalletShown
 
 __all__ = ["KnownChannels"]
+
+_ASK_OLDER_MS = 300_000
+"""How often a first device that has not told the abilities is asked again. An older one takes long to refuse."""
 
 
 class KnownChannels:
@@ -15,15 +22,44 @@ class KnownChannels:
 
     def __init__(self) -> None:
         self._wallets: dict[str, tuple[int, ChannelWalletShown]] = {}
+        self._abilities: dict[str, Facts] = {}
+        self._ask_at_ms = 0
+        self.gets_abilities = False
+        """True while the first device answers `GetAbilities`, which makes `GetChannels` needless."""
 
     def note(self, shown: ChannelsShown, now_ms: int) -> None:
         """Take the wallet service's answer."""
         self._wallets = {wallet.wallet: self._newest(wallet, now_ms) for wallet in shown.wallets}
+        self._abilities = {}
+
+    def note_abilities(self, shown: AbilitiesShown, now_ms: int) -> None:
+        """Take an answer that also says what the channels can do."""
+        self.note(shown.listed, now_ms)
+        self._abilities = {each.wallet: fields_of(each) for each in shown.wallets}
+        self.gets_abilities = bool(self._wallets)
+
+    def wants_abilities(self, now_ms: int) -> bool:
+        """Return True if `GetAbilities` is worth sending."""
+        return self.gets_abilities or (bool(self._wallets) and now_ms >= self._ask_at_ms)
+
+    @contextmanager
+    def asking(self, now_ms: int) -> Iterator[None]:
+        """Suppress the error of a first device that has just listed the channels, and may be too old for more."""
+        try:
+            yield
+        except ClusterError:
+            if self.gets_abilities:
+                self.gets_abilities = False
+                raise
+            self._ask_at_ms = now_ms + _ASK_OLDER_MS
 
     def facts(self) -> Facts:
         """Return the wallets for the page. `at_ms` is 0 for one whose host has never answered."""
         return {
-            "wallets": [{**fields_of(wallet), "at_ms": at_ms} for at_ms, wallet in self._wallets.values()]
+            "wallets": [
+                {**fields_of(wallet), "at_ms": at_ms, "abilities": self._abilities.get(wallet.wallet)}
+                for at_ms, wallet in self._wallets.values()
+            ]
         }
 
     def _newest(self, wallet: ChannelWalletShown, now_ms: int) -> tuple[int, ChannelWalletShown]:

@@ -27,7 +27,12 @@ from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.channel_payloads import (
+    AbilitiesShown,
+    ChannelsShown,
+    GetAbilities,
+    GetChannels,
+)
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
@@ -132,8 +137,13 @@ class Paying(Drafting):
     async def channels(self, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them first."""
         if fresh and self.running.wallets:
-            _, shown = await self._first.ask(self.running.wallets[0], GetChannels(), ChannelsShown)
-            self._channels.note(shown, self.world.now().wall_ms)
+            known, wallet, now_ms = self._channels, self.running.wallets[0], self.world.now().wall_ms
+            if not known.gets_abilities:
+                known.note((await self._first.ask(wallet, GetChannels(), ChannelsShown))[1], now_ms)
+            if known.wants_abilities(now_ms):
+                with known.asking(now_ms):
+                    _, shown = await self._first.ask(wallet, GetAbilities(), AbilitiesShown)
+                    known.note_abilities(shown, now_ms)
         return self._channels.facts()
 
     async def node_alarms(self, *, fresh: bool) -> Facts:
