@@ -1,6 +1,7 @@
 """Assent's Python API, as type checkers and editors see it. `_public.py` has the same names for the interpreter."""
 
 from assent._client.addresses.addresses import NewAddress
+from assent._client.books.channels import ChannelFunds
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelHtlc, ChannelMember, ChannelPhase, ChannelWallet
@@ -81,6 +82,7 @@ __all__ = [
     "ChannelPhase",
     "ChannelCondition",
     "ChannelEnding",
+    "ChannelFunds",
     "ChannelHtlc",
     "ChannelWarning",
     "ChannelWarningCode",
