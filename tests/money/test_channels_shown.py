@@ -23,11 +23,12 @@ from worlds.shown_channels import ScriptedHost, add_channel_wallet
 import assent
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import abilities_shown, unanswered
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
+from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
@@ -180,6 +181,7 @@ def test_the_dashboard_opens_the_savings_and_gets_the_channels_from_the_running_
     assert fetched() == ("not-running", [])
     with control_socket_of(pocket):
         assert fetched() == (None, [host.id])
+        assert page("channels", wallet="vault")["wallets"][0]["abilities"]["total"]["warnings"]
     assert fetched() == ("not-running", [host.id])
 
 
@@ -196,17 +198,28 @@ def test_a_phone_that_is_no_member_sees_the_channels(tmp_path, monkeypatch, caps
     assert [(one["id"], one["phase"], one["ours_sats"]) for one in wallet["channels"]] == [
         (host.id, "open", 200_000)
     ]
+    [can] = wallet["abilities"]["channels"]
+    assert can["condition"] != "ready" and can["warnings"] and can["sendable_sats"] == 0
     host.status = None
-    assert app.act("channels", fresh=True)["wallets"] == [{**wallet, "fault": "channel-host-unreachable"}]
+    faulty = {**wallet, "fault": "channel-host-unreachable", "abilities": None}
+    assert app.act("channels", fresh=True)["wallets"] == [faulty]
+
+
+def test_an_older_first_device_still_lists_the_channels_and_is_seldom_asked_for_more():
+    known = KnownChannels()
+    known.note(unanswered(["channels"], "not-running"), 0)
+    with known.asking(0):
+        raise assent.PeerError("too old", code="upgrade-needed")
+    assert known.facts()["wallets"] and not known.wants_abilities(9_000) and known.wants_abilities(300_000)
 
 
 WITHOUT = """
 import sys, pathlib, assent, assent.http.app, assent.service.serving
-from assent.phone.channels import channels_shown
+from assent.phone.channels import abilities_shown
 from assent.ui.dashboard import Dashboard
 from cluster.io.storage.datadir import DataDir
 client = DataDir(pathlib.Path("client").resolve(), "regtest")
-assert assent.Wallet.open("client").channels() == channels_shown(client, None).wallets == ()
+assert assent.Wallet.open("client").channels() == abilities_shown(client, None).listed.wallets == ()
 assert Dashboard(client, print).act({"act": "channels", "wallet": "", "fresh": True}) == {"reply": {"wallets": []}}
 optional = ("lightning", "cluster.features.channels.protocol")
 print([name for name in sys.modules if name.startswith(optional)])
