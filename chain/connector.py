@@ -37,7 +37,8 @@ def _canonical(host: str) -> str:
     return host.lower().rstrip(".")
 
 
-def _is_local(host: str) -> bool:
+def is_local(host: str) -> bool:
+    """Return True for a name or an IP address of this machine or the local network."""
     try:
         return not ipaddress.ip_address(host).is_global
     except ValueError:
@@ -65,7 +66,7 @@ class Connector:
         """Return the proxy that is used for this host, or "" for a direct connection."""
         if is_onion(host):
             return self.socks or TOR
-        return "" if _is_local(host) else self.socks
+        return "" if is_local(host) else self.socks
 
     def timeout_s(self, host: str, direct_s: float) -> float:
         """Return how long to wait for this host, given the timeout of a direct connection."""

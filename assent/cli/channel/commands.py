@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from assent.cli.channel.accepting import accept
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
 from assent.cli.channel.listening import listen
@@ -17,7 +18,7 @@ __all__ = ["channel"]
 
 
 @click.group(
-    commands=[setup, listen, deal, upload, open_command, listed, show, close, address, host, recover],
+    commands=[setup, listen, deal, upload, open_command, accept, listed, show, close, address, host, recover],
     epilog=LIMITS,
 )
 def channel() -> None:

@@ -7,6 +7,7 @@ from msgspec.structs import astuple
 from cluster.features.channels.host import negotiation, proposals, signing
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.offers import DeclinedOffers
 from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from lightning.keys import basepoints, closing_script
@@ -24,14 +25,18 @@ FUNDING_WAIT_MS = 600_000
 _ANNOUNCE = 1
 
 
-def accept_channel(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> Job[None]:
+def accept_channel(
+    hosted: Hosted, talk: Talk, offer: wire.OpenChannel, declined: DeclinedOffers
+) -> Job[None]:
     """Take a peer's offer to its first commitments, or decline it."""
     try:
         side = yield from _enter(hosted, talk, offer)
         yield from _negotiate(hosted, talk, offer, side)
     except Refusal as refusal:
-        negotiation.decline(talk, refusal)
-        if hosted.logged is not None:
+        if hosted.logged is None:
+            declined.decline(talk, offer, refusal)
+        else:
+            negotiation.decline(talk, refusal)
             hosted.amend(trouble=shown(refusal))
 
 
@@ -40,7 +45,9 @@ def _enter(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> Job[Side]:
     if offer.chain != chain_hash(wallet.group.network):
         raise Violation(f"the channel is not for {wallet.group.network}", Tag.TERMS)
     if offer.flags & _ANNOUNCE:
-        raise Violation("a Taproot channel cannot be announced; open a private one", Tag.TERMS)
+        raise Violation(
+            f"the channel is public, and only private ones are supported; {negotiation.LND_ADVICE}", Tag.TERMS
+        )
     talk.connection.check_features()
     their_script = negotiation.upfront_script(offer)
     book, closing_index = proposals.free_books(wallet)[0], wallet.members.change_index()

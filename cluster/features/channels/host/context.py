@@ -44,6 +44,9 @@ class Context:
     past: RecordLog
     node_id: bytes = bytes(33)
     listens: str = ""
+    listen_failure: str = ""
+    fixed_listen: str = ""
+    """The address in config.yaml at which to listen, or ""."""
     books: Books | None = None
     key: NodeKey | None = None
     own_key: NodeKey | None = None

@@ -9,9 +9,10 @@ from typing import TypeVar
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.negotiation import decline
+from cluster.features.channels.host.offers import offer_rule
 from cluster.features.channels.host.peers import Connection, Peers, partners_in
 from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent, Received
-from cluster.features.channels.host.troubles import Trouble, unexpected
+from cluster.features.channels.host.troubles import Trouble, Violation, unexpected
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
@@ -33,7 +34,7 @@ from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
 from lightning.peer_addresses import Announced
-from lightning.values import Refusal, decode
+from lightning.values import decode
 from lightning.wire.messages import Pong
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
@@ -175,11 +176,27 @@ class Host:
         for connection in self._peers.connections():
             connection.is_open = False
 
-    def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
-        """Give the host its node key, the address at which it listens (or ""), its books, and the public channels."""
-        self._context.node_id, self._context.listens, self._context.books = key.node_id, listens, books
+    def attach(self, key: NodeKey, fixed_listen: str, books: Books, graph: Graph) -> None:
+        """Give the host its node key, `lightning_listen` (or ""), its books, and the public channels."""
+        self._context.node_id, self._context.fixed_listen, self._context.books = (
+            key.node_id,
+            fixed_listen,
+            books,
+        )
         self._context.key, self._context.graph = key, graph
         self._due_ms = 0
+
+    def listen_at(self) -> str:
+        """Return the address at which a client has last asked the host to listen, or "". All wallets share it."""
+        inviters = (wallet.inviter for wallet in self.wallets.values())
+        return max(
+            ((each.setting.listens_since_ms, bind) for each in inviters if (bind := each.bind())),
+            default=(0, ""),
+        )[1]
+
+    def note_listening(self, listens: str, failure: str) -> None:
+        """Take note of the address at which the process listens, or of why it cannot."""
+        self._context.listens, self._context.listen_failure = listens, failure
 
     def partners(self) -> set[bytes]:
         """Return the peers with which we have a channel that is funded, or that we fund."""
@@ -249,19 +266,25 @@ class Host:
     def _take_offers(self, connection: Connection) -> None:
         context = self._context
         while connection.offers:
-            taker = next((wallet for wallet in self.wallets.values() if wallet.takes_offers), None)
-            is_starting = not context.is_settled and not all(
-                wallet.parts.log.is_working for wallet in self.wallets.values() if wallet.parts.log.leads
-            )
+            led = [wallet for wallet in self.wallets.values() if wallet.parts.log.leads]
+            obstacles = {wallet: why for wallet in led if (why := wallet.inviter.obstacle()) is not None}
+            taker = next((wallet for wallet in led if wallet not in obstacles), None)
+            is_starting = not context.is_settled and not all(wallet.parts.log.is_working for wallet in led)
             if is_starting if taker is None else context.now_ms < self._offer_at_ms:
                 return
             offer = connection.offers.popleft()
             talk = connection.talk(offer.channel_id)
             if taker is None:
-                decline(talk, Refusal(Trouble.NO_OFFERS, "this node takes no channel now"))
+                decline(talk, Violation("this node takes no channel now; ask its owner", Trouble.NO_OFFERS))
+                for wallet, why in obstacles.items():
+                    wallet.inviter.declined.note(connection.peer, offer, why)
             elif talk.trouble is None and not talk.has_greeted:
                 self._offer_at_ms = context.now_ms + OFFER_EVERY_MS
                 taker.take_offer(talk, offer)
+
+    def _named_peers(self) -> set[bytes]:
+        rules = (offer_rule(wallet.parts) for wallet in self.wallets.values())
+        return {peer for rule in rules if rule is not None for peer in rule.peers or ()}
 
     def _keep_connections(self) -> None:
         """Hang up unless w members answer, so that no peer waits for a revocation that cannot come.
@@ -279,7 +302,7 @@ class Host:
             if connection.peer in stalled and connection.peer not in served and connection.has_sent:
                 connection.hang_up()
         needed = served.keys() | stalled.keys()
-        self._peers.prune(needed, self._context.now_ms)
+        self._peers.prune(needed, self._named_peers, self._context.now_ms)
         self._partners = needed & partners_in(wallet.parts.records.state for wallet in self.wallets.values())
         self._wanted = {peer: address for peer, address in served.items() if address}
         signed = (each for wallet in self.wallets.values() for each in wallet.announcements.stored.items())

@@ -23,6 +23,8 @@ from lightning.wire.fields import Message
 
 PEER_REPLY_MS = 60_000
 
+LND_ADVICE = "open it with `lncli openchannel --private --channel_type taproot`"
+
 Terms = wire.OpenChannel | wire.AcceptChannel
 
 _M = TypeVar("_M", bound=Message)
@@ -67,7 +69,8 @@ def side_of(hosted: Hosted, proposal: Proposal, terms: Terms) -> Side:
     if feature_bits(terms.channel_type or b"") != feature_bits(CHANNEL_TYPE) or terms.nonce is None:
         bits = sorted(feature_bits(terms.channel_type or b""))[:8]
         raise Violation(
-            f"the peer's channel type has the bits {bits}, and only simple Taproot (bit 80 alone) is supported",
+            f"the peer's channel type has the bits {bits}, and only simple Taproot (bit 80 alone) is supported"
+            + ("" if proposal.we_fund else f"; {LND_ADVICE}"),
             Tag.SAFE_TYPE,
         )
     side = Side(wire.keys_of(terms), wire.limits_of(terms))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -234,12 +234,17 @@ class Peers:
                 elif isinstance(message, wire.ChannelReestablish):
                     self.greetings.append((connection.peer, message))
 
-    def prune(self, needed: Collection[bytes], now_ms: int) -> None:
-        """Forget ended connections, and bound what peers other than the `needed` ones can cost."""
-        strangers = []
+    def prune(self, needed: Collection[bytes], named: Callable[[], Collection[bytes]], now_ms: int) -> None:
+        """Forget ended connections, and bound what peers other than the `needed` ones can cost.
+
+        Those that the policies have `named` may stay as long as they like, and no stranger displaces them.
+        """
+        strangers, welcome = [], () if all(peer in needed for peer in self._by_peer) else named()
         for connection in self.connections():
             if connection.peer in needed:
                 connection.needed_at_ms, connection.unasked = now_ms, 0
+            elif connection.peer in welcome and connection.unasked <= STRANGER_MESSAGES:
+                connection.needed_at_ms = now_ms
             elif now_ms - connection.needed_at_ms > STRANGER_MS or connection.unasked > STRANGER_MESSAGES:
                 connection.hang_up()
             else:

@@ -114,11 +114,17 @@ class PeerSide(Protocol):
     def detach(self) -> None:
         """Take note that all connections to peers are closed."""
 
-    def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
-        """Give the host its node key, the address at which it listens (or ""), its books, and the public channels.
+    def attach(self, key: NodeKey, fixed_listen: str, books: Books, graph: Graph) -> None:
+        """Give the host its node key, `lightning_listen` (or ""), its books, and the public channels.
 
         The process adds gossip to `graph` between the host's turns.
         """
+
+    def listen_at(self) -> str:
+        """Return the address at which a client has asked the host to listen, or ""."""
+
+    def note_listening(self, listens: str, failure: str) -> None:
+        """Take note of the address at which the process listens, or of why it cannot."""
 
     def partners(self) -> Collection[bytes]:
         """Return the peers with which we have a channel. Only they are asked for gossip, and may send much."""

@@ -33,6 +33,7 @@ class Trouble(StrEnum):
     NO_BOOK = "channel-no-book"
     NO_POLICY = "channel-no-policy"
     NO_OFFERS = "channel-no-offers"
+    CANNOT_LISTEN = "cannot-listen"
     CANCELLED = "channel-cancelled"
     EXPIRED = "channel-expired"
     INTERRUPTED = "channel-interrupted"

@@ -17,6 +17,7 @@ from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.handover import HandoverLeader
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.inviting import Inviter
 from cluster.features.channels.host.jobs import Worker
 from cluster.features.channels.host.log_leader import LogLeader
 from cluster.features.channels.host.members import Members
@@ -37,6 +38,7 @@ from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.succession import Succession
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.payments import PaymentAsks
@@ -89,6 +91,7 @@ class HostedWallet:
         self._returns, self._reminders = Returns(self.parts), Reminders(self.parts)
         self.addresses = AddressRelay(group.wallet_id, context)
         self._trials = Trials(self.parts)
+        self.inviter = Inviter(self.parts)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
         self.accounts = Accounts(self.parts, self._channels, self.money.hints)
@@ -105,16 +108,9 @@ class HostedWallet:
         is_waiting = any(worker.is_busy for worker in self._workers()) or self.money.is_busy
         return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
 
-    @property
-    def takes_offers(self) -> bool:
-        """True if members let peers open channels, and no other opening is being judged."""
-        parts = self.parts
-        wishes = parts.members.wishes()
-        return parts.log.is_working and wishes is not None and wishes.peers_may_open and not parts.proposals
-
     def peers(self) -> dict[bytes, str]:
         """Return the peers with which there may be something to say, and the newest address of each, or ""."""
-        addresses: dict[bytes, str] = {}
+        addresses = self.inviter.called()
         for workers in self._channels.values() if self.parts.log.leads else ():
             if workers.hosted.needs_peer:
                 note = workers.hosted.note
@@ -131,10 +127,12 @@ class HostedWallet:
 
     def take_offer(self, talk: Talk, offer: wire.OpenChannel) -> None:
         """Start to judge a peer's `open_channel`."""
-        note = Note(self.parts.context.turn.random(), talk.connection.peer, offer.sats, we_fund=False)
+        peer = talk.connection.peer
+        address = self.peers().get(peer, "")
+        note = Note(self.parts.context.turn.random(), peer, offer.sats, we_fund=False, address=address)
         hosted = Hosted(self.parts, note)
         workers = self._channels[hosted.id] = ChannelWorkers(
-            hosted, partial(accept_channel, hosted, talk, offer)
+            hosted, partial(accept_channel, hosted, talk, offer, self.inviter.declined)
         )
         workers.main.run(self.parts.context.now_ms)
 
@@ -168,6 +166,8 @@ class HostedWallet:
         try:
             if isinstance(request.asks, BookPiece):
                 book_bytes = requests.add_piece(self.parts, request.asks)
+            elif isinstance(request.asks, AcceptChannels):
+                self.inviter.ask(request.asks, message.header.request_id)
             elif isinstance(request.asks, TryChannel):
                 self._recovery.check_not_lost()
                 self._trials.ask(request.asks, message)
@@ -187,7 +187,9 @@ class HostedWallet:
         self.run()
         self.accounts.follow(at_once=True)
         status, addresses = self.accounts.status(), self.addresses.shown()
-        status = replace(status, settlements=self.money.settlements.shown())
+        status = replace(
+            status, acceptance=self.inviter.account(), settlements=self.money.settlements.shown()
+        )
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
     def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
@@ -230,7 +232,7 @@ class HostedWallet:
             yield from workers.all
         yield from (self.handover.worker, self._aliases.worker)
         yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
-        yield from (self._trials.worker, self.parts.log.worker)
+        yield from (self._trials.worker, self.inviter.worker, self.parts.log.worker)
         yield self._relay.worker
 
     def _carry_out(self, asked: FundChannel | CancelChannel | CloseChannel, message: Message) -> None:

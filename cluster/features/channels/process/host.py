@@ -5,7 +5,6 @@ Every coordinator loads this module, so it imports channel code only then.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
@@ -18,12 +17,12 @@ from cluster.process.party import Party
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.kinds import NO_ID
 
 if TYPE_CHECKING:
     from cluster.features.channels.host.ports import PeerEvent, PeerSide
     from cluster.features.channels.process.gossip_work import GossipWork
     from cluster.features.channels.process.peer_links import PeerLinks
+    from cluster.features.channels.process.peer_listener import PeerListener
     from lightning.node_key import NodeKey
 
 
@@ -42,6 +41,7 @@ class ChannelHost:
         self._wake, self._on_notice = wake, on_notice
         self._links: PeerLinks | None = None
         self._gossip: GossipWork | None = None
+        self._listener: PeerListener | None = None
         self._has_given_key = False
         self._node_id = b""
 
@@ -59,6 +59,8 @@ class ChannelHost:
         links, gossip = (
             (self._links, self._gossip) if self._links and self._gossip else self._attach(host, key, do)
         )
+        if self._listener is not None:
+            self._listener.follow(host)
         partners = host.partners()
         if events := gossip.sift(links.events(), links.favour(partners), partners):
             do(partial(self._coordinator.visited, partial(_tell, host, events)))
@@ -107,36 +109,22 @@ class ChannelHost:
 
     def _detach(self, host: PeerSide) -> None:
         self.close()
-        self._links = self._gossip = None
+        self._links = self._gossip = self._listener = None
         host.detach()
 
     def _attach(self, host: PeerSide, key: NodeKey, do: Do) -> tuple[PeerLinks, GossipWork]:
         from cluster.features.channels.process.book_files import BookFiles
         from cluster.features.channels.process.gossip_work import GossipWork
         from cluster.features.channels.process.peer_links import PeerLinks
+        from cluster.features.channels.process.peer_listener import PeerListener
 
         config, datadir, self._node_id = self._party.config, self._party.datadir, key.node_id
         self._links = links = PeerLinks(config.network, key.secret, config.socks, self._wake)
         self._gossip = gossip = GossipWork(datadir.gossip_file, config.network, key.node_id, self._wake)
-        listens = self._listen(links, config.lightning_listen)
-        host.attach(key, listens, BookFiles(datadir.books_dir), gossip.graph)
+        self._listener = PeerListener(links, config.lightning_listen, self._on_notice)
+        host.attach(key, config.lightning_listen, BookFiles(datadir.books_dir), gossip.graph)
         do(self._coordinator.tick)
         return links, gossip
-
-    def _listen(self, links: PeerLinks, address: str) -> str:
-        """Return the address at which peers are accepted, or "". A failure must not stop the other wallets."""
-        try:
-            if address:
-                links.listen(address)
-        except OSError as error:
-            reason = os.strerror(error.errno or 0).lower()
-            text = (
-                f"cannot listen for Lightning peers at {address} ({reason}); "
-                "correct `lightning_listen` in config.yaml, and restart"
-            )
-            self._on_notice(Notice(NO_ID, "", text, "cannot-listen"))
-            return ""
-        return address
 
 
 def _tell(host: PeerSide, events: Sequence[PeerEvent], turn: Turn) -> None:

@@ -65,9 +65,15 @@ class PeerLinks:
         self._events: list[PeerEvent] = []
 
     def listen(self, address: str) -> None:
-        """Accept peers at `ADDRESS:PORT`. Raise OSError if that address cannot be used."""
+        """Accept peers at `ADDRESS:PORT` only, or with "" nowhere. Raise OSError if that address cannot be used."""
+        if self._listener is not None:
+            self._listener.close()
+            self._listener = None
+        if not address:
+            return
         host, _, port = address.rpartition(":")
         family = socket.AF_INET6 if host.startswith("[") else socket.AF_INET
+        socket.inet_pton(family, host.strip("[]"))  # resolving a name would block
         self._listener = socket.create_server((host.strip("[]"), int(port)), family=family)
         self._listener.setblocking(False)
 
@@ -132,9 +138,8 @@ class PeerLinks:
         self._dialer.close()
         for link in (*self._open.values(), *self._ending):
             link.socket.close()
-        if self._listener is not None:
-            self._listener.close()
-        self._open, self._ending, self._listener = {}, {}, None
+        self.listen("")
+        self._open, self._ending = {}, {}
 
     def _addresses(self, named: str, announced: Announced | None) -> tuple[str, ...]:
         """Return the addresses to call. A peer that knows us only through Tor must not learn our IP address."""

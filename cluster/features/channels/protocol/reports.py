@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
 from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.log.state import Bounds
@@ -77,6 +78,7 @@ class Report(Value, frozen=True):
     exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()
     """The largest coins that can pay for an exit."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
+    offer_rule: Annotated[OfferRule | None, SINCE_14] = None
 
 
 class Replies(Value, frozen=True):

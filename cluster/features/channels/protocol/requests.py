@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
@@ -117,7 +118,17 @@ class CloseChannel(Value, frozen=True, tag="close"):
 class Request(Value, frozen=True):
     """The payload of `Kind.CHANNEL_REQUEST`."""
 
-    asks: Query | BookPiece | OpenChannel | TryChannel | FundChannel | CancelChannel | CloseChannel | HostAsks
+    asks: (
+        Query
+        | BookPiece
+        | OpenChannel
+        | TryChannel
+        | FundChannel
+        | CancelChannel
+        | CloseChannel
+        | AcceptChannels
+        | HostAsks
+    )
 
 
 class Phase(StrEnum):
@@ -182,3 +193,5 @@ class Status(Value, frozen=True):
     """The coin that the wallet lacks for being paid in all its funded channels, if that is known."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
     """Whose books enough members accept, if they have said so."""
+    acceptance: Annotated[Acceptance | None, SINCE_14] = None
+    """A host that sends it also takes `AcceptChannels`."""

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.host_requests import NameHost
 from cluster.features.channels.protocol.orders import (
     BEHIND,
@@ -36,7 +37,7 @@ from lightning.log.returning import check_not_forgotten
 from lightning.log.state import MAX_ENTRIES_AHEAD, Bounds, Channel, Proposal, Stage
 from lightning.log.steps import Fact, FactKind
 from lightning.log.tags import Tag
-from lightning.values import Refusal, decode
+from lightning.values import MAX_CHANNELS, Refusal, decode
 from policy.judging import channel_tags as tags
 from policy.judging.channels import (
     Counted,
@@ -47,6 +48,7 @@ from policy.judging.channels import (
     opening_violations,
 )
 from policy.judging.exit_coins import exit_rate, exit_violations
+from policy.profile.channels import total_cap
 from policy.profile.oracles import OracleRule
 from policy.profile.profile import Profile
 
@@ -110,6 +112,21 @@ class Judging:
         )
         peers_may_open = all(rule.accept is not None for rule in rules)
         return Wishes(max(rule.peer_delay for rule in rules), bounds, peers_may_open)
+
+    def offer_rule(self) -> OfferRule | None:
+        """Return which channels of peers the policy allows, or None if it allows none or names too many peers."""
+        profile, group = self._profile, self._membership.group
+        rules = () if profile is None else profile.channel_rules
+        accepts = [rule.accept for rule in rules if rule.accept is not None]
+        if profile is None or not rules or len(accepts) < len(rules):
+            return None
+        most_sats = min(rule.max_sats for rule in rules)
+        if (cap := total_cap(rules, profile.network)) is not None:
+            most_sats = min(most_sats, Standing(group.n, group.w, group.f, 0).part(cap))
+        named = [accept.peers for accept in accepts if accept.peers is not None]
+        peers = tuple(sorted(frozenset.intersection(*named))) if named else None
+        least_sats = max(accept.min_sats for accept in accepts)
+        return OfferRule(least_sats, most_sats, peers) if len(peers or ()) <= MAX_CHANNELS else None
 
     def dealers(self) -> tuple[bytes, ...] | None:
         """Return the identity keys of the policy's dealers, or None if it allows no channels."""

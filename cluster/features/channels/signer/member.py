@@ -183,6 +183,7 @@ class Member:
             exit_rate=self.judging.exit_rate_kvb,
             exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
             dealers=self.judging.dealers(),
+            offer_rule=self.judging.offer_rule(),
         )
 
     def _outdated_warnings(self) -> Iterator[str]:

@@ -36,7 +36,8 @@ def test_an_address_in_use_is_one_notice_and_the_host_runs_without_it(tmp_path):
             channels.deliver(Mock())
     [notice], [attached] = notices, host.attach.call_args_list
     assert notice.code == "cannot-listen" and f"{address} (address already in use)" in notice.text
-    assert (attached.args[0].node_id, attached.args[1]) == (KEYS.lightning_key().point().to_bytes(), "")
+    assert attached.args[0].node_id == KEYS.lightning_key().point().to_bytes()
+    host.note_listening.assert_called_with("", notice.text)
 
 
 def test_a_host_that_steps_down_stops_listening(tmp_path):

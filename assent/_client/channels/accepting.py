@@ -1,0 +1,183 @@
+"""Gets the wallet ready for a channel that a peer opens, and writes the peer's command."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import time
+from dataclasses import dataclass
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.host_link import HostLink, refusal_error
+from assent._client.channels.mainnet import check_opening
+from assent._client.channels.peers import Peer, parse_address
+from assent._client.channels.reserve import reserve_sats
+from assent._client.session import ClientSession
+from cluster.errors import PeerError, Refused, UsageError, one_line
+from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels, OfferRule
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status
+from cluster.io.transport import listening_at
+from policy.profile.wording import sats
+
+__all__ = ["Accepting", "Invitation", "accept_channels", "parse_invitation", "stop_accepting"]
+
+USUAL_SATS = 1_000_000
+
+_TRY_S, _POLL_S = 150.0, 0.3
+_WILDCARDS = ("0.0.0.0:", "[::]:")
+
+
+@dataclass(frozen=True, slots=True)
+class Invitation:
+    """The address that peers call and the local one, or else the `peer` to call. Empty values mean the default."""
+
+    address: str = ""
+    bind: str = ""
+    peer: Peer | None = None
+    sats: int | None = None
+
+
+class Accepting(Struct, frozen=True, kw_only=True):
+    """The host's account after a change. A figure is None if too few members have reported it.
+
+    Attributes:
+        address: what the peer calls, or "" if the host has called it.
+        listens: the host's local address, or "".
+        is_fixed: True if that is in its config.yaml.
+        peers: the node ids that may open a channel, or None for anyone.
+        missing_sats: the coin that the wallet lacks for being paid in the new channel.
+        reserve_sats: what each channel needs for that.
+        command: what the owner of an lnd node runs.
+    """
+
+    is_accepting: bool
+    node_id: str
+    listens: str
+    is_fixed: bool
+    address: str = ""
+    min_sats: int | None = None
+    max_sats: int | None = None
+    peers: tuple[str, ...] | None = None
+    missing_sats: int | None = None
+    reserve_sats: int = 0
+    command: str = ""
+
+
+def parse_invitation(address: str, bind: str, peer: Peer | None, amount_sats: int | None) -> Invitation:
+    """Parse `HOST[:PORT]` and the local `ADDRESS[:PORT]`. Raise UsageError if either is of no use."""
+    address = address and parse_address(address)
+    if address.startswith(_WILDCARDS) or (bind and not address):
+        raise UsageError(
+            "give the name or address by which peers reach the host, and its local one with --bind",
+            code="invalid-endpoint",
+        )
+    if bind:
+        has_port = ":" in bind.rpartition("]")[2]
+        bind = parse_address(bind if has_port else f"{bind}:{address.rpartition(':')[2]}")
+        if _local(bind) != bind:
+            raise UsageError("--bind takes an IP address of the host, or 0.0.0.0", code="invalid-endpoint")
+    return Invitation(address, bind, peer, amount_sats)
+
+
+def accept_channels(client: ClientSession, link: HostLink, invitation: Invitation) -> Accepting:
+    """Have the host listen or call the peer, and deal a book if it has none. Raise ClusterError if that fails."""
+    status = link.demand()
+    _amount_sats(_account(link, status).rule, invitation.sats)
+    check_opening(link, status)
+    needs_book(link, status, client.keys.identity().public)
+    asked = _request(link, status, invitation)
+    status = ensure_book(client, link, _change(link, asked))
+    account, address = _account(link, status), "" if invitation.peer else asked.address
+    rule = account.rule
+    return replace(
+        _described(link, status),
+        address=address,
+        min_sats=None if rule is None else rule.min_sats,
+        max_sats=None if rule is None else rule.max_sats,
+        peers=None if rule is None or rule.peers is None else tuple(peer.hex() for peer in rule.peers),
+        missing_sats=account.missing_sats,
+        reserve_sats=reserve_sats(status, 1),
+        command=_lncli_line(status.node_id, address, _amount_sats(rule, invitation.sats)),
+    )
+
+
+def stop_accepting(link: HostLink) -> Accepting:
+    """Have the host decline all offers. It still listens while a channel or its config.yaml needs that."""
+    _account(link, link.demand())
+    return _described(link, _change(link, AcceptChannels()))
+
+
+def _account(link: HostLink, status: Status) -> Acceptance:
+    if status.acceptance is None:
+        raise PeerError(
+            f"coordinator {link.host().name} is too old for this command; upgrade it, or set `lightning_listen` in "
+            "its config.yaml",
+            code="coordinator-too-old",
+        )
+    return status.acceptance
+
+
+def _described(link: HostLink, status: Status) -> Accepting:
+    account, node_id, listens = _account(link, status), status.node_id.hex(), one_line(status.listens)
+    return Accepting(
+        is_accepting=not account.is_off, node_id=node_id, listens=listens, is_fixed=account.is_fixed
+    )
+
+
+def _request(link: HostLink, status: Status, invitation: Invitation) -> AcceptChannels:
+    if invitation.peer is not None:
+        return AcceptChannels(invitation.peer.address, peer=invitation.peer.node_id)
+    account = _account(link, status)
+    address = invitation.address or account.address or _usual_address(link, status)
+    keeps_bind = account.is_fixed or address == account.address
+    return AcceptChannels(address, invitation.bind or ("" if keeps_bind else _local(address)))
+
+
+def _usual_address(link: HostLink, status: Status) -> str:
+    """Return the address at which the host listens, or else the name by which the members reach it."""
+    name = link.host().endpoint.removeprefix("tcp://").rpartition(":")[0]
+    if status.listens.startswith(_WILDCARDS):
+        return parse_address(f"{name}:{status.listens.rpartition(':')[2]}")
+    return parse_address(status.listens or name)
+
+
+def _local(address: str) -> str:
+    return listening_at(f"tcp://{address}").removeprefix("tcp://")
+
+
+def _change(link: HostLink, asked: AcceptChannels) -> Status:
+    request_id, deadline = os.urandom(32), time.monotonic() + _TRY_S
+    while (refused := (status := link.ask(Request(asked), request_id)).refused) is not None:
+        if refused.tag != TRIAL_RUNS:
+            raise refusal_error(refused, "nothing was changed")
+        if time.monotonic() > deadline:
+            raise refusal_error(refused, "run this command again")
+        link.connection.wait(lambda: False, _POLL_S)
+    return status
+
+
+def _amount_sats(rule: OfferRule | None, wanted_sats: int | None) -> int:
+    if rule is None:
+        return wanted_sats or USUAL_SATS
+    least, most = sats(rule.min_sats), sats(rule.max_sats)
+    if rule.max_sats < max(1, rule.min_sats):
+        raise Refused(
+            f"the members accept no channel below {least}, and their caps allow {most}; set channels.total and "
+            "channels.max in their policies",
+            code="channel-refused",
+        )
+    if wanted_sats is not None and not rule.min_sats <= wanted_sats <= rule.max_sats:
+        raise Refused(
+            f"the members accept channels of {least} to {most}, not {sats(wanted_sats)}; choose another amount",
+            code="channel-refused",
+        )
+    return wanted_sats or min(max(USUAL_SATS, rule.min_sats), rule.max_sats)
+
+
+def _lncli_line(node_id: bytes, address: str, amount_sats: int) -> str:
+    where = ("--node_key", node_id.hex(), *(("--connect", address) if address else ()))
+    terms = "--local_amt", str(amount_sats), "--private", "--channel_type", "taproot"
+    return shlex.join(("lncli", "openchannel", *where, *terms))
