@@ -218,6 +218,10 @@ class Sending:
             attempts.search_at_ms = now_ms + RETRY_MS + attempts.failed.work // _WORK_PER_MS
         if len(held.parts) + len(routes) > MAX_PARTS:
             raise Refusal(PayTrouble.NO_ROUTE, f"the known routes would need more than {MAX_PARTS} parts")
+        # An HTLC that is committed to a silent peer stays pending until that peer returns.
+        if [route for route in routes if wallet.channels[route.channel_id].ping_if_quiet()]:
+            attempts.search_at_ms = 0
+            raise Later(PayTrouble.BUSY, "the peer has yet to answer a ping")
         room.take(routes)
         room.vain_searches, attempts.search_at_ms = room.vain_searches - 1, 0
         return routes
