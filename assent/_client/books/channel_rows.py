@@ -54,7 +54,7 @@ class ChannelRows:
             channel = "" if position is None else position.account.channel.hex()
             if tx.change_sats > 0:
                 self.transfers[txid] = Transfer(RowKind.CHANNEL_CLOSE, channel, tx.change_sats)
-            else:
+            elif position is not None:
                 self.transfers[txid] = Transfer(RowKind.CHANNEL_FEE, channel, 0, -tx.change_sats)
 
     def changes(self) -> list[Row]:

@@ -23,12 +23,8 @@ def store_accounts(ledger: Ledger, status: Status) -> None:
     """Store the figures of a status from `read_status`."""
     if status.refused is None and ledger.party is not None:
         known, now_ms = read_accounts(ledger), ledger.now_ms()
-        changed = (
-            account
-            for account in _accounts(status, known)
-            if account.stage is not AccountStage.RESOLVED or account != known.get(account.channel)
-        )
-        write_accounts(ledger, [_dated(account, now_ms, status.tip) for account in changed], known)
+        accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]
+        write_accounts(ledger, accounts, known)
 
 
 def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> Iterator[ChannelAccountRecord]:
@@ -41,12 +37,10 @@ def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> It
             listed.get(channel_id),
             settlements.get(channel_id),
         )
+        if account is not None and account.stage is AccountStage.RESOLVED:
+            continue  # no host can rewrite it later
         if (channel := state.channel(channel_id)) is not None:
             account = _certified(state, channel, account, hosted, settlement)
-        elif (
-            account is not None and account.stage is AccountStage.RESOLVED and account.owned_msat is not None
-        ):
-            continue  # no host can rewrite it later
         elif channel_id in used:
             account = _resolved(account, hosted, settlement)
         elif account is not None and account.stage in {AccountStage.OPEN, AccountStage.CLOSING}:

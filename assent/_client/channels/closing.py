@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.close_outcome import NOT_CLOSED, CloseWatch, close_progress, is_ending
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
@@ -137,7 +138,10 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
     follower = Follower(
         link, channel_id, status, wallet.progress, frozenset({ChannelPhase.OPEN, ChannelPhase.PENDING})
     )
-    return CloseWatch(follower, closing.force, raised_sats).follow(FIRST_ANSWER_S, deadline)
+    info = CloseWatch(follower, closing.force, raised_sats).follow(FIRST_ANSWER_S, deadline)
+    if link.stand_in is None:  # another coordinator may be behind
+        store_accounts(wallet.ledger, follower.status)
+    return info
 
 
 def _our_fee_sats(status: Status, channel_id: bytes, fee_sats: int) -> int:

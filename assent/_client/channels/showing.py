@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import msgpack
 
+from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.stored_capacity import store_capacity
@@ -31,6 +32,7 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             link = HostLink(connection, known.wallet, answer_s)
             status = link.demand()
             listed = link.listing(status)
+        store_accounts(wallet.ledger, status)
         store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
     return listed
 

@@ -10,7 +10,7 @@ from assent._client.payment_state.ledger import Ledger
 from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.records.channel_accounts import ChannelAccountRecord
+from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 
 __all__ = ["ClosingTx", "closing_txs", "read_accounts", "revert_removed_closes", "write_accounts"]
 
@@ -59,9 +59,12 @@ def read_accounts(ledger: Ledger) -> dict[bytes, ChannelAccountRecord]:
 def write_accounts(
     ledger: Ledger, accounts: Sequence[ChannelAccountRecord], before: Mapping[bytes, ChannelAccountRecord]
 ) -> None:
-    """Store accounts. Only a new stage enters the record log, since a balance changes with every payment."""
-    stages = {channel: account.stage for channel, account in before.items()}
-    if lasting := [account for account in accounts if account.stage is not stages.get(account.channel)]:
+    """Store accounts. Each enters the record log at most four times, however often its balance or the host changes."""
+
+    def steps(account: ChannelAccountRecord | None) -> object:
+        return account and (account.funded_ms, account.closed_ms, account.stage is AccountStage.RESOLVED)
+
+    if lasting := [account for account in accounts if steps(account) != steps(before.get(account.channel))]:
         ledger.append(lasting)
     if len(lasting) < len(accounts):
         with ledger.book.writing() as db:
