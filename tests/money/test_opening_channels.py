@@ -280,7 +280,7 @@ def test_too_few_coins_cost_no_book(host, amount, expected):
     refused = host.open(amount=amount, fails=9)
     assert code(refused) == expected
     assert "`assent receive --wallet " in refused["error"]["text"]
-    assert not host.asked
+    assert not host.count(OpenChannel)
 
 
 @pytest.mark.parametrize(

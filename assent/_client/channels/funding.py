@@ -12,12 +12,13 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from heapq import nlargest
 
+from assent._client.channels.reserve import Choice, Reserve
 from assent._client.fees import Fee
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
-from assent._client.payments.coins import CoinSet, Use
+from assent._client.payments.coins import CoinSet, Use, classify
 from assent._client.payments.drafting import AttemptTerms, record_of, selector_for
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import was_broadcast
@@ -27,7 +28,7 @@ from cluster.errors import ChainError
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
 from lightning.values import MAX_HTLCS
-from policy.judging.exit_coins import FEE_COINS, channels_covered
+from policy.judging.exit_coins import FEE_COINS, receiving_cost_sats
 from policy.profile.wording import sats
 from taproot import CHANGE, Coin, WalletPath
 from taproot import Payment as Output
@@ -124,15 +125,48 @@ class Funding:
         """Return a draft with the fee and the coins, and what stays in the wallet. Raise ChainError if too little."""
         return self._preview(refresh(self.wallet.ledger), rate_kvb, ())
 
-    def leaving_exit_coins(self, shown: Draft, rate_kvb: int, channels: int) -> tuple[Draft, int] | None:
-        """Return a preview that leaves more for the exits of this many channels, if `shown` leaves too little."""
+    def was_sent_since(self, at_ms: int) -> bool:
+        """Return True if such a funding was made at this time or later, and was broadcast."""
+        earlier = replace(self, again=False).earlier()
+        return any(
+            payment.record.at_ms >= at_ms and was_broadcast(state, payment) for state, payment in earlier
+        )
+
+    def leaves(self, draft: Draft) -> tuple[list[int], int]:
+        """Return the exit coins that a funding does not spend, and its change."""
+        return exit_coins_sats(
+            classify(self.wallet, self.wallet.ledger.state()), draft.coins
+        ), draft.change_sats
+
+    def choose(self, reserve: Reserve, rate_kvb: int) -> Choice | None:
+        """Return what `Reserve.choose` makes of the wallet's coins."""
+        selector = self._selector(refresh(self.wallet.ledger), rate_kvb, None)
+        terms, usable = selector.terms, (it.coin for it in selector.candidates.values())
+        coins = terms.worth([coin for coin in usable if not selector.coins.is_refused(coin.outpoint)])
+        scripts, others_sats = 2 * [terms.wallet.script(terms.change)], exit_coins_sats(selector.coins, coins)
+        return reserve.choose(self.amount_sats, coins, others_sats, lambda inputs: terms.fee(inputs, scripts))
+
+    def keeping(self, reserve: Reserve, shown: Draft, rate_kvb: int) -> tuple[Draft, int] | None:
+        """Return a preview that leaves more of the reserve, if `shown` leaves too little."""
+        better = self._sparing(reserve, shown, rate_kvb)
+        left = self.leaves(shown if better is None else better[0])
+        if reserve.allows(*left) and not reserve.lacks_sats(*left):
+            return better
+        choice = self.choose(reserve, rate_kvb)
+        if choice is not None and not (choice.missing_sats and reserve.allows(*left)):
+            with suppress(ChainError):
+                return self._preview(refresh(self.wallet.ledger), rate_kvb, (), choice.inputs)
+        return better
+
+    def _sparing(self, reserve: Reserve, shown: Draft, rate_kvb: int) -> tuple[Draft, int] | None:
+        """Return a preview with which the other channels can be paid until it is mined, or that comes closer."""
         state = refresh(self.wallet.ledger)
         selector = self._selector(state, rate_kvb, None)
 
         def left(draft: Draft) -> list[int]:
             return nlargest(FEE_COINS, exit_coins_sats(selector.coins, draft.coins))
 
-        if channels_covered(None, MAX_HTLCS, left(shown)) >= channels:
+        if sum(left(shown)) >= (reserve.channels - 1) * receiving_cost_sats(MAX_HTLCS, reserve.rate_kvb):
             return None
         coins = sorted((held.coin for held in selector.candidates.values()), key=lambda it: -it.amount_sats)
         spare_sats, spared, best = sum(it.amount_sats for it in coins) - self.amount_sats, list[Coin](), None
@@ -144,9 +178,11 @@ class Funding:
                     spare_sats -= coin.amount_sats
         return best if best is not None and sum(left(best[0])) > sum(left(shown)) else None
 
-    def _preview(self, state: PaymentState, rate_kvb: int, spared: Sequence[Coin]) -> tuple[Draft, int]:
+    def _preview(
+        self, state: PaymentState, rate_kvb: int, spared: Sequence[Coin], inputs: Sequence[Coin] = ()
+    ) -> tuple[Draft, int]:
         script = self.wallet.known.wallet.public.script(WalletPath(CHANGE, 0))  # as long as a funding script
-        return self._draft(state, script, rate_kvb, None, (), spared)
+        return self._draft(state, script, rate_kvb, None, inputs, spared)
 
     def hold(self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, shown: Draft) -> None:
         """Draft the transaction that pays `script` like the preview `shown`, and store it without an instruction."""
@@ -205,14 +241,17 @@ class Funding:
         except ChainError as error:
             if error.code != "insufficient-funds":
                 raise
-            advice = f"a channel takes confirmed coins of wallet {name}: `assent receive --wallet {name}`"
-            raise ChainError(f"{error}; {advice}", code="insufficient-funds") from None
+            confirmed_sats = sum(held.coin.amount_sats for held in usable.values())
+            text = f"insufficient funds: wallet {name} has {sats(confirmed_sats)} in confirmed, unused coins"
+            unavailable = selector.coins.explain_unavailable()
+            raise ChainError(
+                f"{text} ({unavailable})" if unavailable else text, code="insufficient-funds"
+            ) from None
         spendable_sats = sum(held.coin.amount_sats for held in selector.candidates.values())
         left_sats = spendable_sats - self.amount_sats - draft.fee_sats
         if left_sats < _LEAST_EXIT_SATS:
             raise ChainError(
-                f"only {sats(left_sats)} would be left to pay for a forced close; open a smaller channel, or add "
-                f"a coin with `assent receive --wallet {name}`",
+                f"only {sats(left_sats)} would be left to pay for a forced close",
                 code="no-exit-coin",
             )
         return draft, left_sats

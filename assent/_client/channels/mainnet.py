@@ -29,12 +29,10 @@ def check_opening(link: HostLink, status: Status) -> None:
     if link.roster.network != "mainnet":
         return
     group = group_of(link.newest).of_epoch(status.state.epoch)
-    standing, faults = (
-        standing_by(group, status.addresses),
-        [_dealer_fault(link, b.dealer) for b in status.books],
-    )
+    standing = standing_by(group, status.addresses)
     _refuse(links_fault(link.roster, standing) or backends_fault(link.roster, group, standing))
-    if faults and all(faults):
+    faults = [_dealer_fault(link, book.dealer) for book in status.books]
+    if faults and all(faults) and status.dealers is None:  # otherwise this device may deal another
         _refuse(faults[0])
 
 

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
-from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningPlanned, OpeningResumed
+from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningResumed
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
-from assent._client.channels.host_reliance import warn_if_host_needed
-from assent._client.channels.mainnet import check_opening
-from assent._client.channels.peers import Peer
+from assent._client.channels.preparing import Opening, Preparation
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.verifying import check_fundable
-from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -39,7 +37,6 @@ from lightning.bolt3.scripts import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.keys import basepoints
 from lightning.log.state import Stage
-from taproot.choose import Draft
 from taproot.framing import read_frame
 
 __all__ = ["Opening", "open_channel"]
@@ -48,27 +45,17 @@ NEGOTIATION_S = 90.0
 """How long the members and the peer get for each step before the funding, even if the user does not want to wait."""
 
 _REQUEST_LIFE_MS = 3_600_000
-_NOT_OPENED = "no channel was opened and no coins moved"
-
-
-@dataclass(frozen=True, slots=True)
-class Opening:
-    """A channel as the user asks for it. `again` opens a second one with the same peer and amount."""
-
-    peer: Peer
-    amount_sats: int
-    fee: Fee
-    again: bool = False
+_NOT_OPENED = "no channel was opened and no coins left the wallet"
 
 
 def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
     """Open a channel or resume its opening. Return it once it is open, or at least funded when the wait ends.
 
     Raises:
-        Waiting: the funding is not signed yet. Call again to resume.
+        Waiting: the coins have not arrived, or the funding is not signed yet. Call again to resume.
         Misbehaviour: the host presented another channel, or one without an exit.
     """
-    wallet, deadline = command.wallet, time.monotonic() + command.wait_s
+    wallet = command.wallet
     funding = Funding(wallet, opening.peer.node_id, opening.amount_sats, opening.again)
     command.sync()
     wallet.online()
@@ -78,13 +65,13 @@ def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
             "another command is opening this channel; `assent channel list` shows it", code="channel-waiting"
         )
     try:
-        payment = _Opener(command, opening, funding).instruct()
+        payment = _Opener(command, opening, funding, Preparation(command, opening, funding)).instruct()
     finally:
         wallet.locks.release(lock)
     _pay(command, payment)
     with host_link(command.unlock(), wallet.known.wallet) as link:
         follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
-        info = follower.until(lambda info: info.phase is not ChannelPhase.PENDING, deadline)
+        info = follower.until(lambda info: info.phase is not ChannelPhase.PENDING, command.deadline)
     if info.phase in {
         ChannelPhase.CLOSING,
         ChannelPhase.FORCE_CLOSING,
@@ -117,54 +104,37 @@ class _Opener:
     command: PaymentCommand
     opening: Opening
     funding: Funding
-    _rate_kvb: int = 0
-    _shown: Draft | None = None
+    preparation: Preparation
     _asking: ChannelProgressed | None = None  # both rounds with the peer have this phase; it is reported once
 
     def instruct(self) -> Payment:
         """Return the funding, which may be an earlier command's."""
         command, wallet = self.command, self.command.wallet
         if next(self.funding.earlier(), None) is None:
-            self._confirm()
+            self.preparation.confirm_early()
+        while move := self._advance():
+            move()  # this may take hours, so it holds no connection to the host
+        close_stopped_requests(command.unlock(), wallet)
+        assert command.payment_id is not None
+        return load(wallet, command.payment_id)[1]
+
+    def _advance(self) -> Callable[[], None] | None:
+        """Give the command its instructed funding, or return the move of coins that must come first."""
+        command, wallet = self.command, self.command.wallet
         with host_link(command.unlock(), wallet.known.wallet) as link:
             status = link.ask()
             payment_id = self._resumed(link, status)
             status = cancel_stopped(link, wallet, status)
             if payment_id is None:
-                if self._unfunded(status) is None:
-                    check_opening(link, status)
-                # The first confirmation may be the passphrase, without which the host cannot be asked.
-                if warn_if_host_needed(link, status, wallet.progress) and self._rate_kvb and command.confirm:
-                    command.confirm()
-                self._confirm()
-                self._leave_exit_coins(status)
+                if move := self.preparation.advance(
+                    link, status, is_asked=self._unfunded(status) is not None
+                ):
+                    return move
                 payment_id = self._negotiate(link, status)
             command.payment_id = payment_id
             if load(wallet, payment_id)[1].is_held:
                 self._certify(link, payment_id)
-        close_stopped_requests(command.unlock(), wallet)
-        return load(wallet, payment_id)[1]
-
-    def _confirm(self) -> None:
-        if self._rate_kvb:
-            return
-        self._rate_kvb = choose_rate(self.command.wallet, self.opening.fee)
-        self._show(*self.funding.preview(self._rate_kvb))
-
-    def _leave_exit_coins(self, status: Status) -> None:
-        """Choose other coins if the open channels need these. The first preview is made before the host is asked."""
-        assert self._shown is not None  # the user has confirmed it
-        channels = sum(it.stage in {Stage.FUNDING, Stage.FUNDED} for it in status.state.channels)
-        if better := self.funding.leaving_exit_coins(self._shown, self._rate_kvb, channels):
-            self._show(*better)
-
-    def _show(self, draft: Draft, left_sats: int) -> None:
-        wallet, (node_id, address), self._shown = self.command.wallet, self.opening.peer, draft
-        wallet.progress(
-            OpeningPlanned(node_id.hex(), address, self.opening.amount_sats, self._shown.fee_sats, left_sats)
-        )
-        if self.command.confirm is not None:
-            self.command.confirm()
+        return None
 
     def _resumed(self, link: HostLink, status: Status) -> bytes | None:
         """Return the id of the funding that the command repeats, or None. Withdraw those of failed channels."""
@@ -202,11 +172,10 @@ class _Opener:
                 f"{_NOT_OPENED}: the host asks for a funding without valid keys; check its machine",
                 code="channel-unverified",
             ) from None
-        assert self._shown is not None  # the user has confirmed it
+        shown, rate_kvb = self.preparation.shown, self.preparation.rate_kvb
+        assert shown is not None  # the user has confirmed it
         try:
-            self.funding.hold(
-                channel_id[:16], script, self._rate_kvb, channel.proposal.closing_index, self._shown
-            )
+            self.funding.hold(channel_id[:16], script, rate_kvb, channel.proposal.closing_index, shown)
         except ClusterError:
             _cancel(link, channel_id)
             raise

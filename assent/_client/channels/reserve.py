@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import NamedTuple
 
+from assent._client.state import SyncedWallet
 from cluster.features.channels.protocol.requests import Status
+from lightning.log.state import Stage
 from lightning.values import MAX_HTLCS
 from policy.judging.exit_coins import (
     FEE_COINS,
@@ -19,7 +21,7 @@ from policy.judging.exit_coins import (
 from taproot import MAX_INPUTS, Coin
 from taproot.build import DUST_SATS
 
-__all__ = ["Choice", "Reserve", "exit_rate_of", "reserve_sats"]
+__all__ = ["Choice", "Reserve", "exit_rate_of", "reserve_for", "reserve_sats"]
 
 _TRIED_COINS = 12
 
@@ -99,6 +101,23 @@ class Reserve:
                 spendable = [coin for coin in coins if coin not in kept]
                 choices.append(_gather(amount_sats + max(change_sats, DUST_SATS), spendable, fee))
         return min(choices, key=lambda choice: (choice.missing_sats, choice.fee_sats), default=None)
+
+
+def reserve_for(wallet: SyncedWallet, status: Status) -> Reserve:
+    """Return what a funding must leave beside the certified channels."""
+    seen = {hosted.channel for hosted in status.channels if hosted.view and hosted.view.funding_height}
+    change_sats = {
+        held.coin.outpoint.txid: held.coin.amount_sats for held in wallet.book.coins() if not held.height
+    }
+    mined, coming_sats = 0, []
+    for channel in status.state.channels:
+        if channel.terms is None or channel.stage not in {Stage.FUNDING, Stage.FUNDED}:
+            continue
+        if channel.stage is Stage.FUNDING and channel.terms.we_fund and channel.id not in seen:
+            coming_sats.append(change_sats.get(channel.terms.txid, 0))
+        else:
+            mined += 1
+    return Reserve(exit_rate_of(status), mined, tuple(coming_sats))
 
 
 def _subsets(coins: Sequence[Coin]) -> Iterator[tuple[Coin, ...]]:

@@ -276,6 +276,10 @@ class PaymentCommand:
         """The monotonic time at which the command stops waiting."""
         return self._deadline
 
+    def extend_wait(self, seconds: float) -> None:
+        """Postpone the deadline, after a step that has had its own waiting time."""
+        self._deadline += seconds
+
     def ask_to_confirm(self) -> None:
         """Have the user, if one is present, confirm the summary that was just shown. That time is not waiting time."""
         if self.confirm is not None:

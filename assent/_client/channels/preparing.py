@@ -1,0 +1,301 @@
+"""Prepares an opening: the user's confirmation, a trial with members and peer, the coins and the book."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import ClassVar
+
+from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.events import OpeningPlanned
+from assent._client.channels.funding import Funding
+from assent._client.channels.host_link import HostLink, host_link, refusal_error
+from assent._client.channels.host_reliance import warn_if_host_needed
+from assent._client.channels.mainnet import check_opening
+from assent._client.channels.peers import Peer
+from assent._client.channels.reserve import Choice, Reserve, reserve_for
+from assent._client.channels.savings import Moves, Savings
+from assent._client.fees import Fee, choose_rate
+from assent._client.payments.command import PaymentCommand
+from assent.events import Event, Level
+from cluster.errors import ChainError, ClusterError, Refused, Waiting
+from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
+from lightning.book import DEFAULT_BITS
+from policy.judging.channel_tags import EXIT_COIN
+from policy.judging.exit_coins import exit_rate
+from policy.profile.wording import rate, sats
+from taproot.choose import Draft
+
+__all__ = ["Opening", "Preparation"]
+
+_TRIAL_S, _ASK_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 600_000
+
+_MAX_UNSEEN_RATE_KVB = 100_000
+"""The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
+
+_SHORT = frozenset({"insufficient-funds", "no-exit-coin"})
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """A channel as the user asks for it.
+
+    Attributes:
+        again: open a second one with the same peer and amount.
+        savings: where missing coins may come from.
+        move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
+        bits: the size of the book, if one must be dealt.
+        tries_peer: the peer gets a trial offer first.
+    """
+
+    peer: Peer
+    amount_sats: int
+    fee: Fee
+    again: bool = False
+    savings: Savings | None = None
+    move_wait_s: float | None = None
+    bits: int = DEFAULT_BITS
+    tries_peer: bool = True
+
+
+class TrialStarted(Event, frozen=True):
+    """The host asks the members and the peer without using anything up."""
+
+    def describe(self) -> str:
+        """Return what the command waits for."""
+        return "checking that the members and the peer would agree"
+
+
+class MovePlanned(Event, frozen=True):
+    """The summary of a channel for which the wallet lacks `missing_sats`."""
+
+    peer: str
+    amount_sats: int
+    fee_sats: int
+    reserve_sats: int
+    missing_sats: int
+    source: str
+
+    def describe(self) -> str:
+        """Return the sum and its parts."""
+        return (
+            f"open a channel of {sats(self.amount_sats)} with {self.peer}\n  it also needs a fee of up to "
+            f"{sats(self.fee_sats)}, and {sats(self.reserve_sats)} must stay in the wallet for forced closes and for "
+            f"being paid\n  move the missing {sats(self.missing_sats)} from wallet {self.source}, and wait for one block"
+        )
+
+
+class ReserveShort(Event, frozen=True):
+    """The funding leaves enough for forced closes, but not for being paid in every channel."""
+
+    level: ClassVar[Level] = Level.WARNING
+    missing_sats: int
+    wallet: str
+
+    def describe(self) -> str:
+        """Return the exact shortfall."""
+        return (
+            f"warning: to be paid 3_000sat or more in every channel, the wallet needs another coin of "
+            f"{sats(self.missing_sats)}; send it to `assent receive --wallet {self.wallet}`"
+        )
+
+
+class Preparation:
+    """Afterwards, `shown` is the funding that the user has confirmed, at the fee rate `rate_kvb`."""
+
+    def __init__(self, command: PaymentCommand, opening: Opening, funding: Funding) -> None:
+        self._command, self._opening, self._funding = command, opening, funding
+        self._wallet, self._name = command.wallet, command.wallet.known.wallet.charter.name
+        self.rate_kvb = 0
+        self.shown: Draft | None = None
+        self._left_sats = 0
+        self._moves: Moves | None = None
+        self._moved_for: Choice | None = None
+        self._has_warned = False
+
+    def confirm_early(self) -> None:
+        """Show the funding before the passphrase is asked for, or raise if the coins are short and none may come."""
+        try:
+            self._show(*self._funding.preview(self._rate()))
+        except ChainError as error:
+            if error.code not in _SHORT:
+                raise
+            last = Moves(self._command, None).last
+            if self._opening.savings is None and (last is None or last.is_final or last.payment.stop):
+                raise self._too_few(error, self._status_if_unlocked()) from None
+
+    def advance(self, link: HostLink, status: Status, *, is_asked: bool) -> Callable[[], None] | None:
+        """Return None once all is ready, or else a move to wait for first. `is_asked` if the host has the channel."""
+        deals = not is_asked and self._check_wallet(link, status)
+        if not self._has_warned and warn_if_host_needed(link, status, self._wallet.progress):
+            self._has_warned = True
+            if (
+                self.shown is not None
+            ):  # that may have been the passphrase, without which the host cannot be asked
+                self._command.ask_to_confirm()
+        reserve = reserve_for(self._wallet, status)
+        preview, shortage = self._preview(reserve, is_exact=bool(status.exit_rate))
+        lacks_sats = 0 if preview is None else reserve.lacks_sats(*self._funding.leaves(preview[0]))
+        move = None
+        if not is_asked and (shortage or (lacks_sats and self._opening.savings)):
+            if self._moves is None:
+                self._moves = Moves(self._command, self._opening.move_wait_s)
+                if self._moves.last is not None and not self._moves.last.is_final:
+                    return partial(self._after, self._moves.finish_last)
+            move = self._plan_move(reserve)
+        if not is_asked and status.exit_rate and (move or not shortage):
+            self._try(link, None if move or preview is None else preview[0], deals=deals)
+        if move is not None and (start := self._offer(move, reserve)) is not None:
+            return partial(self._after, start)
+        if preview is None:
+            assert shortage is not None
+            raise self._too_few(shortage, status)
+        if lacks_sats:
+            self._wallet.progress(ReserveShort(lacks_sats, self._name))
+        if preview[0] is not self.shown:
+            self._show(*preview)
+        if deals:
+            ensure_book(self._command.unlock(), link, status, self._opening.bits)
+        return None
+
+    # The members, the peer and the book.
+
+    def _check_wallet(self, link: HostLink, status: Status) -> bool:
+        """Raise Refused if the status rules a channel out. Return True if this device must deal the book."""
+        check_opening(link, status)
+        if (
+            status.dealers is None
+            and not status.books
+            and (status.exit_rate or self._opening.savings is None)
+        ):
+            return False  # the host refuses before any coins move, and knows better why
+        return needs_book(link, status, self._command.unlock().keys.identity().public)
+
+    def _try(self, link: HostLink, draft: Draft | None, *, deals: bool) -> None:
+        """Raise what the opening would fail with, and wait until the members see the inputs of `draft`."""
+        opening, request_id, deadline = self._opening, os.urandom(32), time.monotonic() + _TRIAL_S
+        inputs = () if draft is None else draft.coins
+        height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
+        request = Request(TryChannel(*opening.peer, opening.amount_sats, deals, opening.tries_peer, height))
+        lead = f"no channel was opened, and no book or coins{f' of wallet {self._name}' * bool(self._moved_for)} were used"
+        self._wallet.progress(TrialStarted())
+        while (refused := link.ask(request, request_id, _TRIAL_LIFE_MS).refused) is not None:
+            is_late = time.monotonic() >= deadline
+            if refused.tag == NOT_READY and self._moves is not None and inputs and not is_late:
+                request_id = os.urandom(32)
+            elif refused.tag != TRIAL_RUNS:
+                raise refusal_error(refused, lead)
+            elif is_late:
+                raise Waiting(
+                    f"{lead}: the host has no result yet; run this command again", code="channel-waiting"
+                )
+            link.connection.wait(lambda: False, _ASK_EVERY_S)
+
+    # The funding.
+
+    def _rate(self) -> int:
+        self.rate_kvb = self.rate_kvb or choose_rate(self._wallet, self._opening.fee)
+        return self.rate_kvb
+
+    def _preview(
+        self, reserve: Reserve, *, is_exact: bool
+    ) -> tuple[tuple[Draft, int] | None, ClusterError | None]:
+        """Return the funding that leaves most of the reserve, or why there is none. `is_exact` if its rate is known."""
+        funding = self._funding
+        try:
+            preview = funding.preview(self._rate()) if self.shown is None else (self.shown, self._left_sats)
+        except ChainError as error:
+            if error.code not in _SHORT:
+                raise
+            return None, error
+        preview = funding.keeping(reserve, preview[0], self.rate_kvb) or preview
+        if is_exact and not reserve.allows(*funding.leaves(preview[0])):
+            text = f"the funding would leave too few confirmed coins for forced closes ({EXIT_COIN})"
+            return None, Refused(text, code="channel-refused")
+        return preview, None
+
+    def _show(self, draft: Draft, left_sats: int) -> None:
+        (node_id, address), self.shown, self._left_sats = self._opening.peer, draft, left_sats
+        self._wallet.progress(
+            OpeningPlanned(node_id.hex(), address, self._opening.amount_sats, draft.fee_sats, left_sats)
+        )
+        if self._moved_for is None or draft.fee_sats > self._moved_for.fee_sats:
+            self._command.ask_to_confirm()
+
+    # Too few coins.
+
+    def _choose(self, reserve: Reserve) -> Choice | None:
+        """Return the funding after a deposit. An estimate may rise until that confirms, so allow for twice as much."""
+        return self._funding.choose(reserve, self._opening.fee.rate_kvb or 2 * self._rate())
+
+    def _status_if_unlocked(self) -> Status | None:
+        if self._command.confirm is None:
+            with suppress(ClusterError), host_link(self._command.unlock(), self._wallet.known.wallet) as link:
+                return link.demand()
+        return None
+
+    def _too_few(self, shortage: ClusterError, status: Status | None) -> ClusterError:
+        reserve = Reserve(exit_rate(None)) if status is None else reserve_for(self._wallet, status)
+        choice, receive = self._choose(reserve), f"`assent receive --wallet {self._name}`"
+        if choice is None:
+            advice = (
+                f"the open channels first need a coin of {sats(reserve.meanwhile_sats)}; send it to {receive}"
+            )
+        elif not choice.missing_sats:
+            return shortage
+        else:
+            basis = "" if status and status.exit_rate else " at the default exit_rate"
+            other = "" if self._opening.savings else ", or add `--from WALLET` to move it from your savings"
+            advice = (
+                f"with its fee and a reserve of {sats(reserve.receiving_sats)}{basis}, "
+                f"{'the' if status else 'a first'} channel needs {sats(choice.missing_sats)} more; send that to "
+                f"{receive} and let it confirm{other}"
+            )
+        return type(shortage)(f"{shortage}; {advice}", code=shortage.code)
+
+    @property
+    def _note(self) -> str:
+        return f"for a channel of {sats(self._opening.amount_sats)} with {self._opening.peer.node_id.hex()}"
+
+    def _plan_move(self, reserve: Reserve) -> Choice | None:
+        """Return the funding for which coins may be moved. An opening gets one move, whatever changes afterwards."""
+        assert self._moves is not None
+        if self._opening.savings is None or self._moved_for is not None:
+            return None
+        if (last := self._moves.last) is not None and last.payment.record.note == self._note:
+            is_unspent = last.mined_txid in {held.coin.outpoint.txid for held in self._wallet.book.coins()}
+            if is_unspent and not self._funding.was_sent_since(last.payment.record.at_ms):
+                return None
+        choice = self._choose(reserve)
+        return choice if choice is not None and choice.missing_sats else None
+
+    def _offer(self, choice: Choice, reserve: Reserve) -> Callable[[], None] | None:
+        opening, savings = self._opening, self._opening.savings
+        assert savings is not None
+        assert self._moves is not None
+        if reserve.rate_kvb > _MAX_UNSEEN_RATE_KVB and self._command.confirm is None:
+            raise Refused(
+                f"no coins moved: the host says that exit_rate is {rate(reserve.rate_kvb)}, and above "
+                f"{rate(_MAX_UNSEEN_RATE_KVB)} you must confirm the move of {sats(choice.missing_sats)}; check the "
+                "members' policies, and run this command at a terminal",
+                code="not-confirmed",
+            )
+        sums = opening.amount_sats, choice.fee_sats, reserve.receiving_sats, choice.missing_sats
+        self._wallet.progress(
+            MovePlanned(f"{opening.peer.node_id.hex()} at {opening.peer.address}", *sums, savings.name)
+        )
+        if savings.agrees is not None and not savings.agrees():
+            return None
+        self._moved_for = choice
+        return partial(self._moves.start, savings.name, choice.missing_sats, opening.fee, self._note)
+
+    def _after(self, move: Callable[[], None]) -> None:
+        height = self._wallet.book.height
+        move()
+        if self._wallet.book.height != height:
+            self.rate_kvb, self.shown = 0, None
