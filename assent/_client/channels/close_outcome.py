@@ -58,10 +58,11 @@ class CloseWatch:
             # A mutual close may never be mined, so it does not answer a request to close by force.
             if self.force or info.closing_txid is None or is_open:
                 return self._unsigned(info)
-        if code == NOT_RELAYED:
+        if progress.is_refused:
+            why = info.trouble if code == NOT_RELAYED else f"nodes refuse its close, and {info.trouble}"
             # The members may yet get a commitment relayed, with a child that pays for it.
             kind = Waiting if is_ending(info) else ChainError
-            return kind(f"{NOT_CLOSED}: {info.trouble}", code="channel-close-not-relayed")
+            return kind(f"the channel is not closed yet: {why}", code="channel-close-not-relayed")
         if progress.is_unchecked:
             return Waiting(
                 f"the close of channel {short_id(info)} is signed, but the members' chain backends have not taken "

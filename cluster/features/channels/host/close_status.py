@@ -44,9 +44,8 @@ def progress_of(hosted: Hosted) -> CloseProgress | None:
     fees = sorted((relay.fee_sats for relay in relays if not relay.refusal), reverse=True)
     expected = sum(report.relays is not None for report in reports)
     is_unchecked = max(len(fees), len(relays) - len(fees)) <= f < expected and len(relays) < expected
-    return CloseProgress(
-        note.closing is not None, note.paid_sats, is_unchecked, fees[f] if len(fees) > f else None
-    )
+    relayed_sats, is_refused = fees[f] if len(fees) > f else None, bool(_refusal(relays, f))
+    return CloseProgress(note.closing is not None, note.paid_sats, is_unchecked, relayed_sats, is_refused)
 
 
 def chain_trouble(hosted: Hosted) -> Refusal | None:
@@ -55,9 +54,7 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
         return None
     relays, f, is_forced = _relays(hosted), hosted.wallet.group.f, bool(hosted.note.exit_tx)
     what = "the forced close" if is_forced else f"the close with a fee of {signed_fee_sats(hosted):,} sat"
-    refusals = [relay.refusal for relay in relays if relay.refusal]
-    if len(relays) - len(refusals) <= f < len(refusals):
-        reason = one_line(max(refusals, key=refusals.count))[:_MAX_QUOTED_CHARS]
+    if reason := _refusal(relays, f):
         return Refusal(Trouble.CLOSE_NOT_RELAYED, f'nodes refuse {what}: "{reason}"; {_remedy(hosted)}')
     blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
     if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
@@ -82,10 +79,11 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         warning = talk.warning or attempts.warning
         if not (talk.warning or attempts.unanswered or now_ms - close.asked_at_ms >= ANSWER_MS // 2):
             return None
+        why = f" ({warning.reason[:_MAX_QUOTED_CHARS]})" if warning else ""
         what = f"signed our close with a fee of {close.fee_sats:,} sat" if close.offer else "agreed to close"
         return Refusal(
             Trouble.CLOSE_UNANSWERED,
-            f"the peer has not {what}{f' ({warning.reason[:_MAX_QUOTED_CHARS]})' if warning else ''}, so the host reconnects and asks "
+            f"the peer has not {what}{why}, so the host reconnects and asks "
             f"again; if that lasts, run {_command(hosted)} {WITH_FORCE}",
         )
     if note.closing is not None or attempts.idle_since_ms is None:
@@ -145,6 +143,13 @@ def _signed(hosted: Hosted) -> bytes:
         return b""
     is_forced = note.view is not None and note.view.ending not in (None, Ending.MUTUAL)
     return note.exit_tx or (b"" if is_forced else note.mutual_tx)
+
+
+def _refusal(relays: list[Relay], f: int) -> str:
+    """Return the commonest reason if more than f members' backends refuse the close and no more take it, or ""."""
+    reasons = [relay.refusal for relay in relays if relay.refusal]
+    is_refused = len(relays) - len(reasons) <= f < len(reasons)
+    return one_line(max(reasons, key=reasons.count))[:_MAX_QUOTED_CHARS] if is_refused else ""
 
 
 def _relays(hosted: Hosted) -> list[Relay]:

@@ -24,6 +24,8 @@ class CloseProgress(Value, frozen=True):
     """True while members have yet to say whether their chain backends take the signed close."""
     relayed_fee_sats: Sats | None = None
     """The fee of the version that they took."""
+    is_refused: bool = False
+    """True if they took none."""
 
 
 def payable_sats(channel: Channel) -> int:
