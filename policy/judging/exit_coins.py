@@ -76,8 +76,8 @@ def exit_violations(
     largest = nlargest(FEE_COINS, coins_sats)
     if missing := missing_coin_sats(needed, largest):
         text = (
-            f"the wallet would keep {sats(sum(largest))} in confirmed, unused coins, and closing its channels by force at "
-            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin of {sats(missing)} and let it confirm, "
-            "or close a channel"
+            f"the wallet would keep {sats(sum(largest))} in confirmed, unused coins, and closing its channels by "
+            f"force at {rate(fee_rate)} takes {sats(needed)}; send it another coin of {sats(missing)} and let it "
+            "confirm, or close a channel"
         )
         yield Violation(tags.EXIT_COIN, text)

@@ -38,6 +38,9 @@ _TRIAL_S, _ASK_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 600_000
 _MAX_UNSEEN_RATE_KVB = 100_000
 """The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
 
+_LEAST_MOVE_VB = 3_000
+"""A move is at least the fee for this size, about 20 times its own, since policies limit the share of the fee."""
+
 _SHORT = frozenset({"insufficient-funds", "no-exit-coin"})
 
 
@@ -86,7 +89,7 @@ class MovePlanned(Event, frozen=True):
         return (
             f"open a channel of {sats(self.amount_sats)} with {self.peer}\n  it also needs a fee of up to "
             f"{sats(self.fee_sats)}, and {sats(self.reserve_sats)} must stay in the wallet for forced closes and for "
-            f"being paid\n  move the missing {sats(self.missing_sats)} from wallet {self.source}, and wait for one block"
+            f"being paid\n  move {sats(self.missing_sats)} from wallet {self.source} first"
         )
 
 
@@ -145,7 +148,7 @@ class Preparation:
         if not is_asked and (shortage or (lacks_sats and self._opening.savings)):
             if self._moves is None:
                 self._moves = Moves(self._command, self._opening.move_wait_s)
-                if self._moves.last is not None and not self._moves.last.is_final:
+                if self._moves.last is not None:
                     return partial(self._after, self._moves.finish_last)
             move = self._plan_move(reserve)
         if not is_asked and status.exit_rate and (move or not shortage):
@@ -182,7 +185,12 @@ class Preparation:
         inputs = () if draft is None else draft.coins
         height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
         request = Request(TryChannel(*opening.peer, opening.amount_sats, deals, opening.tries_peer, height))
-        lead = f"no channel was opened, and no book or coins{f' of wallet {self._name}' * bool(self._moved_for)} were used"
+        moved = (
+            "no coins moved"
+            if self._moves is None or draft is None
+            else f"the coins stay in wallet {self._name}"
+        )
+        lead = f"no channel was opened, no book was used, and {moved}"
         self._wallet.progress(TrialStarted())
         while (refused := link.ask(request, request_id, _TRIAL_LIFE_MS).refused) is not None:
             is_late = time.monotonic() >= deadline
@@ -272,7 +280,9 @@ class Preparation:
             if is_unspent and not self._funding.was_sent_since(last.payment.record.at_ms):
                 return None
         choice = self._choose(reserve)
-        return choice if choice is not None and choice.missing_sats else None
+        if choice is None or not choice.missing_sats:
+            return None
+        return choice._replace(missing_sats=max(choice.missing_sats, _LEAST_MOVE_VB * self._rate() // 1000))
 
     def _offer(self, choice: Choice, reserve: Reserve) -> Callable[[], None] | None:
         opening, savings = self._opening, self._opening.savings

@@ -94,13 +94,11 @@ def _channel_of(order: Order) -> bytes:
             return b""
         case orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
             return b""
-        case orders.AskPreimage() | orders.ShowPreimage():
+        case orders.AskPreimage() | orders.ShowPreimage() | orders.TryProposal():
             return b""
         case handover.AskHandover() | handover.AskRetirements() | handover.ShowPastHtlcs():
             return b""
         case hosts.ShowHost() | hosts.KeepNotes() | hosts.KeepAliases() | hosts.AskIdentity():
-            return b""
-        case orders.TryProposal():
             return b""
         case orders.AskVerdict():
             return order.proposal.channel

@@ -46,7 +46,7 @@ class ChannelPart(Part):
             node.signing,
             node.routers,
             node.log,
-            lambda coordinator: node.members.sync.is_current(coordinator),
+            node.members.sync.is_current,
         )
         node.channel_duties, node.fellows = handler, handler.fellows
         node.dealing.channels = self._changes = ChannelChanges(node.members.board, handler)
