@@ -94,10 +94,11 @@ class _Link:
 
 
 def lay_down(root, patch, kind=Hosted):
-    """Return a cluster with an open channel and a wallet `vault`, and write its client to `root`/made."""
+    """Return a cluster with a wallet `vault` and, if it has a book, an open channel. Write its client to `root`/made."""
     cluster = kind()
     cluster.savings = cluster.make_wallet(1)
-    send_terms(cluster.accept())
+    if cluster.books:
+        send_terms(cluster.accept())
     cluster.stop("client")
     patch.chdir(root)
     (root / "pass").write_text("correct horse\n")

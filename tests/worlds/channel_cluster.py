@@ -203,6 +203,7 @@ def channel_cluster(
     policy: str = "",
     people: Mapping[str, Sequence[str]] | None = None,
     listeners: Sequence[str] = (),
+    coins: int = COINS,
 ) -> Iterator[ChannelCluster]:
     """Run a cluster with a funded channel wallet and no books. Its host and `listeners` listen on loopback."""
     profiles = dict.fromkeys(MEMBERS[:members], policy or (REPOSITORY / "configs" / "home.yaml").read_text())
@@ -221,7 +222,8 @@ def channel_cluster(
         cluster.start(COORDINATOR, *cluster.nodes)
         world.setup_talk = _set_up(cluster, threshold)
         address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]
-        confirm(btcd, btcd.give(address, COIN_SATS, COINS), DEPTH)
+        if coins:
+            confirm(btcd, btcd.give(address, COIN_SATS, coins), DEPTH)
         yield world
 
 
