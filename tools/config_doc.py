@@ -82,7 +82,7 @@ SECTIONS = {
             "lightning_listen": (
                 "none",
                 "Coordinator: `ADDRESS:PORT` at which the host of a channel wallet accepts Lightning peers. "
-                "Without it, the host only makes connections.",
+                "Without it, `assent channel accept` chooses one.",
             ),
             "member_listen": (
                 "none",

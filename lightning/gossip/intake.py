@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from lightning.gossip.graph import Graph
@@ -64,6 +64,8 @@ class Intake:
         self._sources: dict[int, _Source] = {}
         self._unswept: list[int] = []
         self._sweep_s = 0
+        self.peers: Collection[bytes] = ()
+        """The nodes whose addresses we want."""
         self.outgoing: list[tuple[int, Gossip]] = []
         self.private: list[tuple[int, ChannelUpdate]] = []
 
@@ -117,7 +119,7 @@ class Intake:
             if source.pull is not None:
                 self._go_on(number, source, source.pull, now_s)
             elif source.answers_queries and now_s >= source.due_s and self._pulls() < MAX_PULLS:
-                source.pull = Pull(self._graph, self._chain, now_s)
+                source.pull = Pull(self._graph, self._chain, now_s, set(self.peers) - {source.peer})
                 self.outgoing.append((number, source.pull.first_query))
         self._graph.loading = self._loading()
         self._graph.drop_results(now_s)

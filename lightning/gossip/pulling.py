@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import struct
 from collections import deque
+from collections.abc import Iterable
 
 from lightning.gossip.graph import MAX_PUBLIC_CHANNELS, Graph
 from lightning.gossip.verifying import is_fresh
@@ -35,7 +36,9 @@ _UNDATED_S = 86_400
 class Pull:
     """Lists the peer's channels, and then asks for those that we lack or know older terms of. Times are Unix times."""
 
-    def __init__(self, graph: Graph, chain: bytes, now_s: int) -> None:
+    def __init__(self, graph: Graph, chain: bytes, now_s: int, sought: Iterable[bytes] = ()) -> None:
+        """A channel of each `sought` node is asked for in any case, since the answer has the node's addresses."""
+        self._sought = set(sought)
         self._graph, self._chain = graph, chain
         self.started_s = self._asked_s = now_s
         self.first_query = QueryChannelRange(chain, 0, _ALL_BLOCKS, _WITH_TIMESTAMPS)
@@ -113,6 +116,9 @@ class Pull:
         if ends is None:
             has_room = len(self._graph.channels) < MAX_PUBLIC_CHANNELS
             return has_room and (times is None or any(is_fresh(time, now_s) for time in times))
+        if found := self._sought.intersection(ends[:2]):
+            self._sought -= found
+            return True
         edges = self._graph.edge(ends.first, scid), self._graph.edge(ends.second, scid)
         return any(
             is_fresh(theirs, now_s) and (edge is None or edge.timestamp < theirs)

@@ -203,6 +203,7 @@ def channel_cluster(
     policy: str = "",
     people: Mapping[str, Sequence[str]] | None = None,
     listeners: Sequence[str] = (),
+    host_listens: bool = True,
     coins: int = COINS,
 ) -> Iterator[ChannelCluster]:
     """Run a cluster with a funded channel wallet and no books. Its host and `listeners` listen on loopback."""
@@ -213,7 +214,7 @@ def channel_cluster(
         cluster.create()
         cluster.accept_roster()
         _configure(cluster, CLIENT, chain=btcd.where)
-        _configure(cluster, COORDINATOR, lightning_listen=world.listens, socks=socks)
+        _configure(cluster, COORDINATOR, lightning_listen=host_listens and world.listens, socks=socks)
         _configure(cluster, COORDINATOR, door=gateway and f"{{listen: '{gateway}'}}")
         for name in cluster.nodes:
             _configure(cluster, name, chain=btcd.where)

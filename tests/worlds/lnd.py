@@ -10,6 +10,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -87,12 +88,24 @@ class Lnd:
 
     key: str
 
-    def __init__(self, root: Path, btcd: Btcd, flags: Sequence[str] = (TAPROOT,)) -> None:
+    def __init__(
+        self, root: Path, btcd: Btcd, flags: Sequence[str] = (TAPROOT,), announces: bool = False
+    ) -> None:
         assert btcd.certificate, "lnd needs Btcd(..., tls=True)"
         root.mkdir(parents=True, exist_ok=True)
         self.root, self.btcd, self.log = root, btcd, root / "lnd.log"
         self.database = root / "data" / "graph" / "regtest" / "channel.db"
-        self._flags = (*_FLAGS, *flags)
+        self._flags, self._announces = (*_FLAGS, *flags), announces
+
+    def typed(self, line: str) -> Any:
+        """Run a line that starts with `lncli` as this node's owner, and return the JSON that it prints."""
+        name, *words = shlex.split(line)
+        node = f"--lnddir={self.root}", f"--macaroonpath={self.root / 'admin.macaroon'}"
+        command = [program().with_name(name), *node, f"--rpcserver=127.0.0.1:{self.rpc_port}", *words]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        if done.returncode:
+            raise LndError(done.stderr)
+        return json.loads(done.stdout)
 
     # REST.
 
@@ -298,13 +311,14 @@ class Lnd:
             self.process.send_signal(signal.SIGCONT)
 
     def _start(self) -> None:
-        self.port, self.rest_port = free_port(), free_port()
+        self.port, self.rest_port, self.rpc_port = free_port(), free_port(), free_port()
         options = {
             "lnddir": self.root,
             "adminmacaroonpath": self.root / "admin.macaroon",
             "listen": f"127.0.0.1:{self.port}",
             "restlisten": f"127.0.0.1:{self.rest_port}",
-            "rpclisten": f"127.0.0.1:{free_port()}",
+            "rpclisten": f"127.0.0.1:{self.rpc_port}",
+            **({"externalip": f"127.0.0.1:{self.port}"} if self._announces else {}),
             "btcd.dir": self.root,
             "btcd.rpchost": f"127.0.0.1:{self.btcd.rpc_port}",
             "btcd.rpccert": self.btcd.certificate,

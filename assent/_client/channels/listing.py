@@ -12,6 +12,7 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.channels.offers import Offers, offers_of
 from assent._client.channels.results import (
     Channel,
     ChannelCondition,
@@ -97,6 +98,7 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     receivable_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
     graph_loading: Loading | None = None
+    offers: Offers = Offers()
 
 
 def read_status(wallet: Wallet, payload: bytes) -> Status:
@@ -155,6 +157,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         sendable_msat=totals.sendable_msat,
         receivable_msat=totals.receivable_msat,
         warnings=totals.warnings,
+        offers=offers_of(status),
     )
 
 

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from cluster.errors import UsageError, one_line
 from curve import Point
 
-__all__ = ["Peer", "parse_address", "parse_peer"]
+__all__ = ["LIGHTNING_PORT", "Peer", "parse_address", "parse_peer"]
 
-_DEFAULT_PORT = 9735
+LIGHTNING_PORT = 9735
 _ADDRESS = re.compile(r"(?P<host>\[[0-9a-f:.]{2,45}\]|[a-z0-9][a-z0-9._-]{0,252})(:(?P<port>[0-9]{1,5}))?")
 _NODE_ID = re.compile(r"0[23][0-9a-f]{64}")
 
@@ -48,7 +48,7 @@ def _address(address: str) -> str:
     match = _ADDRESS.fullmatch(address)
     if match is None or not _is_host(match["host"]):
         raise ValueError("HOST must be a name, an IPv4 address, or an IPv6 address in brackets")
-    port = int(match["port"] or _DEFAULT_PORT)
+    port = int(match["port"] or LIGHTNING_PORT)
     if not 0 < port < 1 << 16:
         raise ValueError("PORT must be 1 to 65535")
     return f"{match['host']}:{port}"

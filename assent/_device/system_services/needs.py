@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from assent._client.channels.peers import LIGHTNING_PORT
 from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.channels.member_listening import DEFAULT_PORT
 from assent._device.processes.processes import parties_of
@@ -125,6 +126,8 @@ def _folders(*files: Path | None) -> Iterator[Path]:
 def _ports(party: DataDir, config: Config) -> Iterator[int]:
     endpoint = read_own_part(party, config).endpoint if config.role == "coordinator" else config.member_listen
     bind = endpoint and (config.bind or endpoint)
+    if config.role == "coordinator" and not config.lightning_listen:
+        yield LIGHTNING_PORT  # a client can ask it to accept channels while it runs
     if config.role == "node" and config.anchor and not endpoint:
         yield DEFAULT_PORT  # it can become a member of a channel wallet while it runs
     for address in (bind, config.door.listen if config.door else "", config.lightning_listen):

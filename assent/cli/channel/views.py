@@ -10,7 +10,7 @@ from assent._client.channels.results import Channel, ChannelCondition, ChannelEn
 from assent._client.channels.warnings import ChannelWarningCode, exact_amount
 from assent.cli.output import Output
 from cluster.features.channels.protocol.reports import LOST_RECORDS
-from policy.profile.wording import sats
+from policy.profile.wording import sats, utc_date
 
 __all__ = ["print_channel", "print_list"]
 
@@ -39,7 +39,9 @@ def print_channel(output: Output, channel: Channel) -> None:
 def print_list(output: Output, listing: ChannelList) -> None:
     """Print a channel wallet with its channels as a command's result."""
     rows = [row for channel in listing.channels for row in _rows(channel)] or [_no_channels(listing)]
-    output.give(listing, output.amounts("\n".join((*_wallet_lines(listing), "", *rows))))
+    output.give(
+        listing, output.amounts("\n".join((*_wallet_lines(listing), "", *rows, *_declined_lines(listing))))
+    )
 
 
 def _no_channels(listing: ChannelList) -> str:
@@ -49,15 +51,28 @@ def _no_channels(listing: ChannelList) -> str:
     return "the host knows no channels; if all records are lost, `assent channel recover` follows those of the backup"
 
 
+def _node_lines(listing: ChannelList) -> Iterator[str]:
+    offers = listing.offers
+    yield f"  node: {listing.node_id}" + (f"@{offers.address or listing.listens}" if listing.listens else "")
+    if offers.listen_failure:
+        yield f"    {offers.listen_failure}"
+    elif offers.is_off or not listing.listens:
+        state = "declines all offers" if offers.is_off else "accepts no connections"
+        yield f"    {state}; to let a peer open a channel, run `assent channel accept`"
+
+
+def _declined_lines(listing: ChannelList) -> Iterator[str]:
+    if listing.offers.declined:
+        yield "\ndeclined offers:"
+    for offer in listing.offers.declined:
+        yield f"  {utc_date(1_000 * offer.at_s)}  {sats(offer.sats)} from {offer.peer[:16]}: {offer.reason}"
+
+
 def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     awake = [member.name for member in listing.members if member.is_awake]
     asleep = [member.name for member in listing.members if not member.is_awake]
     yield f"wallet {listing.wallet}"
-    yield f"  node: {listing.node_id}" + (
-        f"@{listing.listens}"
-        if listing.listens
-        else " (accepts no connections: the host has no `lightning_listen`)"
-    )
+    yield from _node_lines(listing)
     yield f"  can send {sats(listing.sendable_msat // 1000)} and receive {sats(listing.receivable_msat // 1000)}"
     in_rows = {f"channel {short_id(each)}: {it.message}" for each in listing.channels for it in each.warnings}
     yield from (f"    {warning.message}" for warning in listing.warnings if warning.message not in in_rows)

@@ -207,7 +207,13 @@ def test_the_sandbox_allows_what_the_settings_name(install: Install, tmp_path: P
         assert f"RequiresMountsFor: {folder} " in listing
     for path in (sys.prefix, "/home/al/page", "/home/al/btc", "/home/al/tls"):
         assert f"BindReadOnlyPaths: -{path}:{path}:" in listing
-    assert sorted(values(file["text"], "SocketBindAllow")) == ["tcp:7715", "tcp:7801", "tcp:7802", "tcp:7803"]
+    assert sorted(values(file["text"], "SocketBindAllow")) == [
+        "tcp:7715",
+        "tcp:7801",
+        "tcp:7802",
+        "tcp:7803",
+        "tcp:9735",
+    ]
     assert values(file["text"], "RestartPreventExitStatus") == ["2 3 7"]
     judge = [ANALYZE, "security", "--offline=true", "--threshold=20", file["path"]]
     assert subprocess.run(judge, capture_output=True, check=False).returncode == 0

@@ -160,3 +160,11 @@ def test_channels_without_fresh_updates_are_forgotten():
     assert list(gossiped.graph.channels) == [1]
     gossiped.hear(now_s=NOW_S + MAX_AGE_S + 1)
     assert gossiped.graph.channels == gossiped.graph.out_of == gossiped.graph.into == {}
+
+
+def test_one_channel_of_each_of_our_peers_is_asked_for_to_learn_its_addresses():
+    heard = Gossiped(ANNOUNCED, announcement(2, "a", "c"))
+    heard.intake.peers = {node("a")}
+    heard.intake.set_sources({1: (node("peer"), OUR_FEATURES)})
+    heard.hear()
+    assert asked(heard.hear(listing({1: 0, 2: 0}), number=1)) == [1]

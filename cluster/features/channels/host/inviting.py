@@ -115,6 +115,10 @@ class Inviter:
         wallet = self._wallet
         if not asked.address:
             self._tried = Setting(is_off=True, address=self.setting.address, bind=self.setting.bind)
+            context = wallet.context
+            yield from context.wait(
+                lambda: context.listens == (context.fixed_listen or self.bind()), LISTEN_MS
+            )
             return
         requests.check_address(asked.address)
         yield from wallet.context.wait(lambda: wallet.log.is_working, MEMBERS_WAIT_MS)

@@ -44,6 +44,7 @@ class GossipWork:
         The host gets from them the announcements of `peers`, the nodes with which it has channels.
         """
         self._intake.set_sources({known.connection: (known.peer, known.features) for known in partners})
+        self._intake.peers = peers
         others, now_s = [], int(self._wall_clock())
         for event in events:
             if isinstance(event, Received) and isinstance(event.message, Gossip):

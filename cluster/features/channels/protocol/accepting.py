@@ -45,7 +45,7 @@ class Declined(Value, frozen=True):
 
 
 class Acceptance(Value, frozen=True):
-    """The host's account. `address` is the one that peers call, and `is_fixed` is True if config.yaml has the local one.
+    """The host's account. Peers call `address`, and `is_fixed` is True if config.yaml has the local one.
 
     `missing_sats` is the coin that the wallet lacks for being paid in one more channel, if that is known.
     """

@@ -10,6 +10,7 @@ from cluster.features.channels.host.ports import Connected, Received
 from cluster.features.channels.process.gossip_file import GossipFile
 from cluster.features.channels.process.gossip_work import PER_SECOND, PER_TURN, SAVE_EVERY_S, GossipWork
 from lightning.wire.features import OUR_FEATURES
+from lightning.wire.gossip import NodeAnnouncement
 from lightning.wire.messages import UpdateFee
 
 PARTNER = Connected(1, node("peer"), OUR_FEATURES)
@@ -105,3 +106,9 @@ def test_gossip_works_without_a_disk(tmp_path):
     process.turn(announcement(1, "a", "b"))
     process.gossip.close()
     assert list(process.gossip.graph.channels) == [1]
+
+
+def test_the_host_gets_only_its_peers_announcements_and_none_from_a_stranger(process):
+    ours, other = (NodeAnnouncement(bytes(64), b"", 1, node(name), bytes(35), b"") for name in "ab")
+    events = [Received(1, ours), Received(1, other), Received(2, ours)]
+    assert process.gossip.sift(events, [PARTNER], {node("a")}) == events[:1]

@@ -1,0 +1,41 @@
+"""The host's unverified account of the channels that peers offer. Its text is escaped."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from cluster.errors import one_line
+from cluster.features.channels.protocol.requests import Status
+
+__all__ = ["DeclinedOffer", "Offers", "offers_of"]
+
+
+class DeclinedOffer(Struct, frozen=True):
+    """An offer that was declined at the Unix time `at_s`."""
+
+    at_s: int
+    peer: str
+    sats: int
+    code: str
+    reason: str
+
+
+class Offers(Struct, frozen=True):
+    """`address` is the one that `assent channel accept` gave out. `declined` has the latest since the host started."""
+
+    address: str = ""
+    is_off: bool = False
+    listen_failure: str = ""
+    declined: tuple[DeclinedOffer, ...] = ()
+
+
+def offers_of(status: Status) -> Offers:
+    """Describe what a status says about offers."""
+    if (account := status.acceptance) is None:
+        return Offers()
+    declined = tuple(
+        DeclinedOffer(each.at_s, each.peer.hex(), each.sats, each.why.tag, one_line(each.why.reason))
+        for each in account.declined
+    )
+    failure = "" if account.listen_failure is None else one_line(account.listen_failure.reason)
+    return Offers(account.address, account.is_off, failure, declined)
