@@ -94,7 +94,7 @@ class _Link:
 
 
 def lay_down(root, patch, kind=Hosted):
-    """Return a cluster with a wallet `vault` and, if it has a book, an open channel. Write its client to `root`/made."""
+    """Return a cluster with a wallet `vault` and, given a book, an open channel. Write its client to `root`/made."""
     cluster = kind()
     cluster.savings = cluster.make_wallet(1)
     if cluster.books:

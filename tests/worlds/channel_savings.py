@@ -3,9 +3,13 @@
 import json
 
 from worlds.channel_client import Hosted, Purse
+from worlds.channel_members import Nodes, made
 from worlds.channels import ADDRESS, SATS, Shelf
 from worlds.homely import PASS
 
+from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.owner_commands import Answer
 from lightning.bolt3.tx import Output, Tx
 from lightning.book_index import locks_size
 from taproot import WalletPath
@@ -22,17 +26,40 @@ class _Pieces(Shelf):
         return super().add_piece(group, header, 0, self.data) if is_whole else len(self.data)
 
 
+class _Asking(Nodes):
+    def adopt(self, name, text):
+        super().adopt(name, text + "  - name: strangers\n    when: {pays_only: anyone}\n    then: ask\n")
+
+
 class Unopened(Hosted):
-    """A cluster for `lay_down` with no channel, no book and no coins."""
+    """A cluster for `lay_down` with no channel, no book and no coins. If it `approves`, owners do at once."""
+
+    approves = False
 
     def __init__(self):
+        self._asked = set()
         super().__init__(books=0)
         self.blocks.unspent, self.books.__class__ = {}, _Pieces
         paths = (WalletPath(branch, index) for branch in (0, 1) for index in range(12))
         self._paths = {self.wallet.public.script(path): path for path in paths}
 
-    def accept(self):
-        return self
+    def step(self):
+        super().step()
+        if self.approves:
+            self.approve_all()
+
+    def approve_all(self):
+        while self._asked:
+            name, request_id = self._asked.pop()
+            self.answer(name, Answer(request_id, True, request_number(request_id)))
+
+    def deliver(self, envelope):
+        if envelope.kind is Kind.VERDICT and (message := self._open(envelope)).body.decision is Decision.ASK:
+            self._asked.add((envelope.sender, message.header.request_id))
+        super().deliver(envelope)
+
+    def _made(self, t, n):
+        return made(t, n, _Asking)
 
 
 class Saver(Purse):
@@ -47,6 +74,17 @@ class Saver(Purse):
             self.sent[Tx.parse(raw).txid()] = Tx.parse(raw)
 
         self.node.send = keep
+        self.skip(0)
+
+    def approve(self):
+        self.cluster.approve_all()
+        self.cluster.run(ms=1_000)
+
+    def skip(self, blocks):
+        """Mine empty blocks."""
+        self.cluster.mine(blocks)
+        while len(self.node.made) <= self.cluster.blocks.tip:
+            self.node.mine([])
 
     def earn(self, wallet, *amounts):
         script = wallet.public.script(WalletPath(0, 0))

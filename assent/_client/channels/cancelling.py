@@ -15,6 +15,7 @@ from assent._client.signing.closing import close_requests
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.requests import CancelChannel, Request, Status
+from cluster.protocol.records.payments import StopReason
 
 __all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 
@@ -27,7 +28,10 @@ def cancel_stopped(link: HostLink, wallet: SyncedWallet, status: Status) -> Stat
     for hosted in status.channels:
         is_unfunded = hosted.we_fund and ChannelPhase(hosted.phase) in UNFUNDED
         found = funding_of(wallet, hosted.channel) if is_unfunded else None
-        if found is not None and found[1].stop is not None and withdraw(wallet, found[1].id):
+        if found is None or found[1].stop is None:
+            continue
+        # Members give up a signed funding only when they see its cancellation deep in the chain.
+        if found[1].stop.reason is not StopReason.CANCEL and withdraw(wallet, found[1].id):
             status = link.ask(Request(CancelChannel(hosted.channel)))
             if status.refused is None:
                 wallet.progress(ChannelCancelled(found[1].short_id))

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from assent._client.channels.books import ensure_book, needs_book
 from assent._client.channels.events import OpeningPlanned
 from assent._client.channels.funding import Funding
@@ -26,6 +28,7 @@ from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
 from lightning.book import DEFAULT_BITS
+from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN
 from policy.judging.exit_coins import exit_rate
 from policy.profile.wording import rate, sats
@@ -42,6 +45,17 @@ _LEAST_MOVE_VB = 3_000
 """A move is at least the fee for this size, about 20 times its own, since policies limit the share of the fee."""
 
 _SHORT = frozenset({"insufficient-funds", "no-exit-coin"})
+
+_NEXT_STEPS: dict[str, str] = {
+    "peer-unreachable": "check that it runs, and run this command again",
+    "peer-error": "change what it names, or choose another peer",
+    "peer-violation": "choose another peer",
+    Tag.DELAY: "ask the peer for another delay, or raise channels.our_delay",
+    Tag.TERMS: "ask the peer for other terms, or choose another peer",
+    Tag.DUST: "ask the peer for another dust limit, or choose another peer",
+    Tag.INITIAL_VALUE: "open a larger channel",
+}
+"""What helps, for the refusals that do not say it themselves."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +211,8 @@ class Preparation:
             if refused.tag == NOT_READY and self._moves is not None and inputs and not is_late:
                 request_id = os.urandom(32)
             elif refused.tag != TRIAL_RUNS:
+                if refused.tag in _NEXT_STEPS and "; " not in refused.reason:
+                    refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
                 raise refusal_error(refused, lead)
             elif is_late:
                 raise Waiting(

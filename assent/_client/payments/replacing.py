@@ -73,6 +73,7 @@ class ReplacementPlanner:
 
     With `on_chain`, even an unsigned or stopped payment is cancelled by a transaction, which makes the result final.
     With `raises_estimate`, a bump pays the least that replaces the payment if the estimate is lower.
+    A channel's funding can only be cancelled, and only from the block `overdue_height` on.
     """
 
     wallet: SyncedWallet
@@ -82,6 +83,7 @@ class ReplacementPlanner:
     on_chain: bool = False
     raises_estimate: bool = False
     intent: Intending = field(default_factory=Intending)
+    overdue_height: int | None = None
     _rate_kvb: int | None = None
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
@@ -92,11 +94,7 @@ class ReplacementPlanner:
             return self._withdraw_from_channels(state, payment, revision)
         self._check_unfinished(state, payment)
         if payment.is_funding:
-            raise UsageError(
-                f"payment {payment.short_id} funds a channel, whose exit is signed for this very transaction, so it "
-                f"cannot be replaced; until it is signed, `assent channel close {payment.short_id}` cancels it",
-                code="funding-not-replaceable",
-            )
+            self._check_overdue(state, payment)
         if payment.batch_id and self.role is Role.CANCEL:
             return self._leave_batch(state, payment, revision)
         payment = state.carrier(payment)
@@ -118,6 +116,27 @@ class ReplacementPlanner:
         if pending is not None and self._means(payment, pending):
             return replace(plan, followed=pending.record, attempt=uninstructed(pending, self.fee.rate_kvb))
         return self._replace(plan, state, payment)
+
+    def _check_overdue(self, state: PaymentState, funding: Payment) -> None:
+        height, short_id = self.overdue_height, funding.short_id
+        is_cancelling = funding.stop is not None and funding.stop.reason is StopReason.CANCEL
+        if is_cancelling or (
+            self.role is Role.CANCEL and height is not None and state.graph.height >= height
+        ):
+            return
+        if state.standing(funding) is None:
+            advice = f"until it is signed, `assent channel close {short_id}` cancels it"
+        elif height is None:
+            advice = f"after 2,016 blocks without it, `assent cancel {short_id}` frees its coins while the host runs"
+        else:
+            advice = (
+                f"if it is not mined by block {height:,}, `assent cancel {short_id}` then frees its coins"
+            )
+        raise UsageError(
+            f"payment {short_id} funds a channel, whose exit is signed for this very transaction, so it cannot be "
+            f"replaced; {advice}",
+            code="funding-not-replaceable",
+        )
 
     def _withdraw_from_channels(self, state: PaymentState, payment: Payment, revision: int) -> Plan:
         if self.role is not Role.CANCEL or self.on_chain:

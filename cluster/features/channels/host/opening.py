@@ -12,9 +12,10 @@ from cluster.features.channels.host.records import Opening
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
+from lightning.duties import FINAL_DEPTH, FUNDING_WAIT_BLOCKS
 from lightning.keys import basepoints, closing_script
 from lightning.log.sessions import verification_nonce
-from lightning.log.state import Proposal
+from lightning.log.state import Proposal, Stage
 from lightning.log.steps import Fund, Sign
 from lightning.log.tags import Tag
 from lightning.terms import Basepoints
@@ -71,6 +72,19 @@ def is_funded_by(hosted: Hosted, unsigned_tx: bytes) -> bool:
         return terms is not None and Tx.parse(unsigned_tx).txid() == terms.txid
     except ValueError:
         return False
+
+
+def overdue_funding(hosted: Hosted) -> Refusal | None:
+    """Return what helps if our funding has not been mined for so long that the members free its coins."""
+    channel, view = hosted.channel, hosted.note.view
+    is_awaited = channel.stage is Stage.FUNDING and hosted.note.we_fund and not (view and view.funding_height)
+    if not is_awaited or hosted.wallet.members.tip() < channel.proposal.birth_height + FUNDING_WAIT_BLOCKS:
+        return None
+    return Refusal(
+        Trouble.EXPIRED,
+        f"the funding was not mined within {FUNDING_WAIT_BLOCKS:,} blocks; `assent cancel {hosted.id.hex()[:12]}` on "
+        f"the client that opened the channel frees its coins, and the channel ends {FINAL_DEPTH} blocks after that",
+    )
 
 
 def _opening(hosted: Hosted) -> Opening:

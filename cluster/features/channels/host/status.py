@@ -8,7 +8,7 @@ from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.close_status import chain_trouble, peer_trouble, progress_of
 from cluster.features.channels.host.closing import closes_by_itself, is_retried
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.opening import unreachable
+from cluster.features.channels.host.opening import overdue_funding, unreachable
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
 from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
@@ -161,7 +161,12 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
 def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
     """Return what hinders a channel that has commitments, whatever became of the last request for it."""
     hosted = workers.hosted
-    return claim_warning(hosted) or _obstacle(workers) or _advice(hosted, phase, uncovered)
+    return (
+        claim_warning(hosted)
+        or overdue_funding(hosted)
+        or _obstacle(workers)
+        or _advice(hosted, phase, uncovered)
+    )
 
 
 def _obstacle(workers: ChannelWorkers) -> Refusal | None:

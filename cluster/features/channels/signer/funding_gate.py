@@ -17,6 +17,7 @@ from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
 from cluster.signer.judge.judgement import Gated, Judge
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
+from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.log.receiving import channels_at_stake
 from lightning.log.state import PAYMENT_RULES, Channel, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
@@ -28,7 +29,7 @@ from policy.profile.wording import sats
 from policy.verdict import Outcome, Reason
 from taproot import OutPoint, Spend
 
-OVERDUE_BLOCKS = 2_016
+OVERDUE_BLOCKS = FUNDING_WAIT_BLOCKS
 """After this long, a funding transaction that is not mined no longer binds the wallet's coins.
 
 Otherwise a member that is lost while a funding is half signed would lock the wallet for good.

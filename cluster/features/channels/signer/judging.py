@@ -302,7 +302,9 @@ class Judging:
             raise Refusal(tags.ABANDONED, "only a channel that we have yet to fund can be given up; close it")
         if self._may_be_funded(channel):
             raise Refusal(
-                tags.ABANDONED, "the funding transaction is signed; broadcast it, then close the channel"
+                tags.ABANDONED,
+                "the funding transaction is signed, so the channel stays until that is mined, or its cancellation has "
+                "100 confirmations",
             )
         if channel.id not in self.decisions.abandoned:
             if self.decisions.may_have_forgotten(channel):
