@@ -100,7 +100,7 @@ def test_a_held_transaction_is_offered_at_each_block_and_sooner_if_it_was_refuse
         offered.append(raw)
         raise NotTaken("no")
 
-    monkeypatch.setattr(channel_watch, "RETRY_S", 0)
+    monkeypatch.setattr("cluster.features.channels.process.broadcast_attempts.FIRST_RETRY_S", 0)
     assert (count_after_two_polls(), offered) == (1, [ours.to_bytes()])
     world.mine(empty=1)
     assert count_after_two_polls() == 2
