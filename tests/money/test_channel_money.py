@@ -35,6 +35,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import Scope
 from cluster.protocol.requests.request_store import Quota
 from cluster.signer.node.owner_commands import Answer
+from lightning.gossip.loading import Loading
 from lightning.invoices import InvoiceTerms, read_payable, write_invoice
 from lightning.log.steps import End
 from taproot import Network, WalletPath
@@ -163,6 +164,14 @@ def test_a_key_means_one_payment_and_an_invoice_has_one_key(purse, cluster):
     assert refusal(purse("pay", text, "--key", "cake", fails=4)) == ("invoice-already-paid", "already_paid")
     twin = written(cluster, payment_hash=read_payable(text, "regtest").payment_hash, msat=9_000)
     assert purse("pay", twin, fails=4)["error"]["code"] == "payment-hash-reused"
+
+
+def test_a_payment_without_a_route_and_the_list_say_that_the_graph_is_loading(purse, cluster, monkeypatch):
+    monkeypatch.setattr(cluster.graph, "loading", Loading(1_500, 48_500))
+    error = purse("pay", cluster.peer_invoice(5_000, cluster.peer.network.node())[0], fails=7)["error"]
+    assert error["code"] == "no-route" and "1,500 of 50,000" in error["text"]
+    assert purse("channel", "list")["graph_loading"] == {"known": 1_500, "missing": 48_500}
+    assert "1,500 of 50,000" in purse.printed("channel", "list")
 
 
 def test_bad_input_gets_one_line_and_starts_nothing(purse, cluster):
