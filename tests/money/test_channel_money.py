@@ -298,7 +298,7 @@ def test_a_held_payment_says_once_what_it_waits_for_and_ctrl_c_names_it(purse, c
         raise KeyboardInterrupt
 
     (text, _), cluster.peer.network.is_holding = cluster.peer_invoice(5_000), True
-    name = purse("pay", text, "--wait", "0s", fails=5)["payment"]["id"][:12]
+    name = purse("pay", text, "--wait", "15s", fails=5)["payment"]["id"][:12]
     assert purse.said.count(f"waiting for payment {name}: its HTLCs are on their way") == 1
     with monkeypatch.context() as patch:
         patch.setattr("assent._client.channels.payments.settling._follow", interrupt)
