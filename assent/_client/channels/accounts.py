@@ -77,7 +77,9 @@ def _certified(
 
 def _stage(channel: Channel, hosted: HostedChannel | None) -> AccountStage:
     phase, view = (None, None) if hosted is None else (hosted.phase, hosted.view)
-    if channel.stage in {Stage.FUNDING, Stage.ABANDONED} and not (view and view.funding_height):
+    is_reorganised = hosted is not None and hosted.facts is not None and hosted.facts.reorganised is not None
+    needs_block = channel.stage in {Stage.FUNDING, Stage.ABANDONED} or is_reorganised
+    if needs_block and not (view and view.funding_height):
         return AccountStage.UNFUNDED
     # The host alone cannot write a channel off: the members certify its close, or the wallet sees the coins return.
     if phase is Phase.CLOSED and view and (channel.stage is Stage.CLOSED or view.returned_sats):

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningResumed
 from assent._client.channels.following import Follower
@@ -72,6 +73,7 @@ def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
     with host_link(command.unlock(), wallet.known.wallet) as link:
         follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
         info = follower.until(lambda info: info.phase is not ChannelPhase.PENDING, command.deadline)
+        store_accounts(wallet.ledger, follower.status)
     if info.phase in {
         ChannelPhase.CLOSING,
         ChannelPhase.FORCE_CLOSING,
@@ -220,6 +222,7 @@ class _Opener:
                 _cancel(link, channel_id)
             raise
         assert channel.terms is not None  # verified above
+        store_accounts(wallet.ledger, status)
         wallet.progress(ChannelVerified(payment_id.hex()[:12], channel.terms.theirs.limits.delay))
         release(wallet, Authority.of(self.command.unlock(), wallet.ledger.wallet_id), payment_id)
 

@@ -22,7 +22,9 @@ class Settlements:
     def follow(self, before: State, proof: CertifiedEntry | None) -> None:
         """Store what the entry after `before` has decided. Without the entry, nothing is known."""
         for channel in before.channels:
-            if proof is not None and channel.stage is Stage.CLOSED and channel.ours:
+            # One entry can close a channel and end its HTLCs.
+            stage = (self._records.state.channel(channel.id) or channel).stage
+            if proof is not None and stage is Stage.CLOSED and channel.ours:
                 self._follow(before, channel, proof)
 
     def _follow(self, before: State, channel: Channel, proof: CertifiedEntry) -> None:

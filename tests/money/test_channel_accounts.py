@@ -1,0 +1,169 @@
+"""The export, the history and the balance of a channel wallet agree with the chain and with the peer."""
+
+import os
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_accounts import CHANNELS, CLOSES, HTLCS, Story
+from worlds.channel_members import HOST
+
+from assent._client.channels.accounts import store_accounts
+from assent._client.payment_state.event_log import EventLog
+from assent.phone.reports import overview
+from cluster.features.channels.host.settlements import Settlements
+from cluster.features.channels.protocol.accounts import Settlement
+from cluster.features.channels.protocol.requests import Phase
+
+pytestmark = pytest.mark.slow
+
+ENDINGS = [(how, htlc) for htlc in HTLCS for how in CLOSES if "force" in how or not htlc]
+
+
+@pytest.fixture
+def story(tmp_path, monkeypatch, capsys):
+    return Story(tmp_path, monkeypatch, capsys)
+
+
+def costs_msat(story):
+    costs = (row for row in story.rows() if row["kind"] == "channel-fee")
+    return [1000 * int(row["fee"] or 0) + int(row["channel_fee_msat"] or 0) for row in costs]
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("ASSENT_CHANNEL_HISTORIES", "4"))))
+def test_a_random_history_adds_up_to_coins_plus_channels(seed, tmp_path, monkeypatch, capsys):
+    story = Story(tmp_path, monkeypatch, capsys, seed, books=3)
+    draw = story.draw
+    for turn in range(3):
+        if turn and draw.random() < 0.6:
+            story.fund(draw.randrange(400_000, 900_000))
+            story.cluster.confirm()
+            story.pay(draw.randrange(32_000_000, 35_000_000))
+        elif turn:
+            story.accept(draw.randrange(400_000, 900_000), draw.randrange(50_000_000, 200_000_000))
+        for _ in range(draw.randrange(4)):
+            if draw.random() < 0.4:
+                story.pay(draw.randrange(1_000, 4_000_000))
+            else:
+                story.be_paid(sats := draw.randrange(1, 2_000), draw.choice([0, draw.randrange(1000 * sats)]))
+        story.check()
+        story.close(*ENDINGS[(3 * seed + turn) % len(ENDINGS)])
+        if draw.random() < 0.5:
+            story.mine(100)
+        story.check()
+    story.purse.lose_database()
+    story.check(asks_host=False)
+
+
+def test_a_channel_is_in_the_balance_from_its_funding_until_its_coins_are_back(story):
+    story.close("peer agrees")
+    story.fund(712_345)
+    assert story.held() == {"opening": 712_345}
+    story.purse.printed("balance")
+    assert "712_345sat in channels that are opening" in story.purse.said
+    story.cluster.confirm()
+    story.pay(30_000_400)
+    assert story.held() == {"open": 682_344}
+    story.begin_close("we agree")
+    story.check()
+    assert story.held() == {"closing": 682_344}
+    story.mine()
+    story.check(0, asks_host=False)
+    assert costs_msat(story) == [400_600]
+    with story.purse.opened() as (_, wallet):
+        assert overview(wallet, "", 5).history[0].label == "Moved back from a channel"
+        deposits = {event.deposit.sats for event in EventLog(wallet.book).after(None, 99) if event.deposit}
+    assert not deposits & {300_000, 681_944}
+    assert "cost of closing a channel" in story.purse.printed("history", *CHANNELS)
+
+
+def test_a_period_opens_with_what_was_in_channels(story):
+    story.be_paid(4_000, 3_000_000)
+    [opening] = story.rows("--from", "2100-01-01")
+    assert opening["channel_balance_msat"] == "307000000"
+
+
+def test_an_anchor_child_is_a_fee(story):
+    story.peer.set_fee(253)
+    story.cluster.wait(lambda: story.peer.is_quiet)
+    story.close("we force")
+    story.check()
+    assert len(costs_msat(story)) == 2
+
+
+def test_returned_coins_count_once_before_the_host_is_asked(story):
+    story.check()
+    before_sats = story.cluster.balance_sats()
+    story.close("peer forces")
+    story.check(1000 * (before_sats + 300_000 - story.cluster.balance_sats()), asks_host=False)
+    story.check()
+
+
+def test_a_reorganised_close_returns_to_the_channel_and_its_rival_counts_once(story):
+    commitment = story.peer.commitment_tx()
+    story.begin_close("we agree")
+    story.mine()
+    story.check(0)
+    story.undo(1)
+    story.check(asks_host=False)
+    assert (story.held(), costs_msat(story)) == ({"closing": 300_000}, [])
+    story.cluster.blocks.offer(commitment)
+    story.finish_close()
+    story.check()
+
+
+def test_a_push_counts_only_while_a_block_has_its_funding(story):
+    story.check()
+    [funding] = story.undo(6)
+    story.mine()
+    push_msat = story.tally.pop("push")
+    story.check(0)
+    story.cluster.blocks.offer(funding)
+    story.mine()
+    story.tally["push"] = push_msat
+    story.check()
+
+
+def test_a_penalty_is_a_gain(story):
+    revoked = story.peer.commitment_tx()
+    story.be_paid(2_000)
+    before_sats = story.cluster.balance_sats()
+    story.cluster.blocks.offer(revoked)
+    story.finish_close()
+    story.tally["channel-gain"] = 1000 * (story.cluster.balance_sats() - before_sats - 302_000)
+    story.check()
+
+
+def test_a_channel_that_came_and_went_while_the_client_was_off_is_complete(story):
+    story.close("we agree")
+    story.mine(100)
+    story.cluster.restart(HOST)
+    assert not story.cluster.status().state.channels
+    story.check()
+    assert costs_msat(story) == [400_000]
+
+
+def test_what_an_older_host_did_not_keep_is_unexplained(story, monkeypatch):
+    monkeypatch.setattr(Settlements, "shown", lambda _: ())
+    story.close("we agree")
+    story.mine(100)
+    story.tally["unexplained"] = story.tally.pop("push") - 400_000
+    story.check()
+
+
+def test_the_payment_of_another_client_is_unexplained_and_no_closing_fee(story):
+    story.cluster.pay_invoice(story.cluster.peer_invoice(7_000_000)[0])
+    story.tally["unexplained"] = -7_000_000
+    story.check()
+    story.close("we agree")
+    story.check()
+    assert costs_msat(story) == [400_000]
+
+
+def test_a_host_can_neither_write_a_channel_off_nor_invent_one(story):
+    status = story.cluster.status()
+    closed = replace(status.channels[0], phase=Phase.CLOSED)
+    channels = closed, replace(closed, channel=bytes(32))
+    settlements = tuple(Settlement(hosted.channel, 5, 5, 5) for hosted in channels)
+    with story.purse.opened() as (_, wallet):
+        store_accounts(wallet.ledger, replace(status, channels=channels, settlements=settlements))
+    story.check(asks_host=False)
