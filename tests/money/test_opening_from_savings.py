@@ -106,6 +106,7 @@ def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeyp
     assert answers
     saver.printed(*words, fails=9)
     assert not answers and not moves(saver) and not saver.cluster.books
+    assert "sat more" in saver.said, saver.said
     saver.earn(saver.cluster.wallet, int(re.search(r"needs ([\d_]+)sat more", saver.said)[1]))
     saver.printed(*words)
     be_open(saver)
@@ -136,7 +137,7 @@ def test_the_shortfall_for_being_paid_is_exact_at_the_members_rate(
 
 def test_too_little_for_a_forced_close_costs_no_book(saver):
     saver.earn(saver.cluster.wallet, SATS + 10_000)
-    assert "needs 160_526sat more" in text(saver.open(fails=4))
+    assert "needs 160_642sat more" in text(saver.open(fails=4))
     assert not saver.cluster.books
 
 

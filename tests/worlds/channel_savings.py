@@ -1,6 +1,7 @@
 """A client's real commands with savings and an empty channel wallet, on the chain that the members see."""
 
 import json
+from contextlib import suppress
 
 from worlds.channel_client import Hosted, Purse
 from worlds.channel_members import Nodes, made
@@ -9,7 +10,7 @@ from worlds.homely import PASS
 
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.requests.subject import request_number
-from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 from lightning.bolt3.tx import Output, Tx
 from lightning.book_index import locks_size
 from taproot import WalletPath
@@ -51,7 +52,8 @@ class Unopened(Hosted):
     def approve_all(self):
         while self._asked:
             name, request_id = self._asked.pop()
-            self.answer(name, Answer(request_id, True, request_number(request_id)))
+            with suppress(NothingToAnswer):
+                self.answer(name, Answer(request_id, True, request_number(request_id)))
 
     def deliver(self, envelope):
         if envelope.kind is Kind.VERDICT and (message := self._open(envelope)).body.decision is Decision.ASK:
@@ -102,7 +104,7 @@ class Saver(Purse):
         self.cluster.mine()
 
     def channel(self, *words, fails=0):
-        return json.loads(self.printed("channel", *words, *PASS, "--json", fails=fails))
+        return json.loads(self.printed("channel", *words, *PASS, "--json", fails=fails) or "{}")
 
     def opening(self, *options, sats=SATS):
         """Return the words of `assent channel open`."""

@@ -243,6 +243,11 @@ def _withdraw_held(wallet: SyncedWallet, prefix: str) -> str:
 def _is_pending(info: Channel) -> UsageError:
     return UsageError(
         f"channel {short_id(info)} is being funded, so it can be neither cancelled nor closed by agreement yet; "
-        f"wait until it is open, after 6 confirmations, or add --force, {UNLESS_RESTORED}",
+        f"wait until it is open, after 6 confirmations, or add --force, {UNLESS_RESTORED}"
+        + (
+            f"; if it is never mined, `assent cancel {short_id(info)}` frees the coins after 2,016 blocks"
+            if info.we_fund and not info.confirmations
+            else ""
+        ),
         code="channel-pending",
     )

@@ -92,7 +92,7 @@ def _pay(command: PaymentCommand, payment: Payment) -> None:
     """Have the funding signed and broadcast. If it fails for good, cancel the channel."""
     wallet = command.wallet
     try:
-        command.settle(following(wallet, payment.id, payment.attempts[-1].txid), until_confirmed=False)
+        command.settle(following(wallet, payment.id, payment.paying[-1].txid), until_confirmed=False)
     except ClusterError:
         if load(wallet, payment.id)[1].stop is not None:
             tidy_up(command.unlock(), wallet)
