@@ -7,7 +7,14 @@ from assent.cli.channel.views import _channel_lines, _rows
 
 
 def channel(phase, **more):
-    known = {"id": "ab" * 32, "peer": "02" * 33, "address": "", "sats": 9_000, "ours_sats": 9_000}
+    known = {
+        "id": "ab" * 32,
+        "peer": "02" * 33,
+        "address": "",
+        "sats": 9_000,
+        "ours_sats": 9_000,
+        "warnings": (),
+    }
     known |= {"we_fund": True, "is_connected": True, "is_certified": True, "exit_delay_blocks": 144}
     return Channel(**dict.fromkeys(Channel.__struct_fields__) | known | more | {"phase": phase, "htlcs": ()})
 

@@ -21,7 +21,7 @@ ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
 
 NO_COINS_TAG = "channel-no-coins"
 
-_HALTING_TAGS = AGAINST_FORCE | {
+_HALTING_TAGS = {
     "peer-state",
     "peer-violation",
     "peer-error",
@@ -72,7 +72,7 @@ def _facts(hosted: HostedChannel | None, lacks_members: bool) -> ChannelFacts:
     facts = hosted.facts or _inferred(hosted)
     return replace(
         facts,
-        is_connected=hosted.is_connected,
+        is_connected=facts.is_connected and hosted.is_connected,
         is_ending=facts.is_ending or hosted.phase in ENDING,
         lacks_members=facts.lacks_members or lacks_members,
     )
@@ -83,8 +83,9 @@ def _inferred(hosted: HostedChannel) -> ChannelFacts:
     tag = "" if hosted.trouble is None else hosted.trouble.tag
     cause = None if tag == NO_COINS_TAG else hosted.trouble
     return ChannelFacts(
+        is_connected=True,
         is_resumed=True,
-        is_halted=tag in _HALTING_TAGS,
+        is_halted=tag in AGAINST_FORCE or (hosted.is_connected and tag in _HALTING_TAGS),
         is_ending=tag == "channel-must-close",
         is_spent=hosted.view is not None and hosted.view.closing_height > 0,
         lacks_members=tag == "members-asleep",
