@@ -31,6 +31,7 @@ _CHANNEL_NOTICES = {
     "channel-backup",
     "channel-host-asked",
     "channel-host-changed",
+    "channel-offer-declined",
 }
 
 _LINKS = {

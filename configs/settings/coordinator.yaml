@@ -15,7 +15,7 @@ open_requests: 1000
 # Standalone oracles (`assent oracle run`) to ask on behalf of the nodes. Nodes with `oracle: true` need no entry.
 oracles: ["tcp://192.168.1.5:7714"]
 
-# Where Lightning peers can connect, if this coordinator hosts a channel wallet. Without it, the host only dials out.
+# Where Lightning peers can connect, if this coordinator hosts a channel wallet. Or use `assent channel accept`.
 lightning_listen: 0.0.0.0:9735
 
 # The gateway that phones connect to (docs/guides/on-a-phone.md). It is off without this section.
