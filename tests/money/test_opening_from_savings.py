@@ -106,7 +106,6 @@ def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeyp
     assert answers
     saver.printed(*words, fails=9)
     assert not answers and not moves(saver) and not saver.cluster.books
-    assert "sat more" in saver.said, saver.said
     saver.earn(saver.cluster.wallet, int(re.search(r"needs ([\d_]+)sat more", saver.said)[1]))
     saver.printed(*words)
     be_open(saver)
