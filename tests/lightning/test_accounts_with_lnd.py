@@ -10,7 +10,7 @@ from worlds.lnd import Lnd, confirm
 
 from assent.demo.local_cluster import CLIENT
 from cluster.protocol.wallets.backup import read_backup
-from lightning.bolt3.commitment import ANCHOR_SATS
+from lightning.bolt3.commitment import funder_pays_sats
 from taproot import WalletPath
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
@@ -44,7 +44,7 @@ class Books:
         lnd = self.lnd
         self.world.until("lnd has no HTLC", lambda: not any(it["pending_htlcs"] for it in lnd.channels()))
         fees_sats = sum(
-            int(it["commit_fee"]) + 2 * ANCHOR_SATS for it in lnd.channels() if not it["initiator"]
+            funder_pays_sats(int(it["fee_per_kw"]), 0) for it in lnd.channels() if not it["initiator"]
         )
         return int(lnd("GET", "/v1/balance/channels")["remote_balance"]["msat"]) + 1000 * fees_sats
 

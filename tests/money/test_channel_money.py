@@ -91,7 +91,9 @@ def is_idle(wallet):
 
 
 def books(purse, *more):
-    return list(csv.DictReader(io.StringIO(purse.printed("export", *CHANNELS, *more).lstrip("\ufeff"))))
+    """Return the rows of payments. The client is new in each test, so it cannot explain those of earlier tests."""
+    rows = csv.DictReader(io.StringIO(purse.printed("export", *CHANNELS, *more).lstrip("\ufeff")))
+    return [row for row in rows if row["kind"] in ("invoice", "received")]
 
 
 def ours_msat(cluster):

@@ -41,7 +41,7 @@ def check_books(text, balance, history, coins_sats, channels_msat, tally):
         coins, channels = coins + sats - fee, channels + msat - fee_msat
         assert (int(row["balance"]), int(row["channel_balance_msat"])) == (coins, channels)
     assert kinds == tally, text
-    assert (coins, channels) == (coins_sats, channels_msat), text
+    assert (coins, channels) == (coins_sats, channels_msat), (coins_sats, channels_msat, text)
     held = balance["in_channels"]
     assert (balance["ready_sats"] + balance["waiting_sats"], held["total_msat"]) == (coins, channels)
     assert (
