@@ -429,7 +429,7 @@ def test_the_balance_promises_only_what_the_coins_could_claim_on_chain(purse, cl
         [shown] = purse("balance")["channels"]
         assert (shown["receivable_msat"], codes(shown)) == (2_999_999, ["too-few-coins"])
         purse.printed("balance")
-        assert "receive 2_999sat" in purse.said and "170_000sat" in purse.said
+        assert "receive 2_999sat" in purse.said and "sat more in one payment" in purse.said
         listed = purse("channel", "list")
         assert (codes(listed), listed["channels"][0]["trouble"]) == (["too-few-coins"], "")
     cluster.wait(lambda: cluster.hosted().parts.members.channels_covered())

@@ -105,8 +105,9 @@ def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeyp
     saver.printed(*words, "--yes", fails=9)
     assert answers
     saver.printed(*words, fails=9)
+    missing_sats = int(re.search(r"needs ([\d_]+)sat more", saver.said)[1])
     assert not answers and not moves(saver) and not saver.cluster.books
-    saver.earn(saver.cluster.wallet, int(re.search(r"needs ([\d_]+)sat more", saver.said)[1]))
+    saver.earn(saver.cluster.wallet, missing_sats)
     saver.printed(*words)
     be_open(saver)
     assert saver.cluster.balance_sats() == RESERVE_SATS

@@ -151,7 +151,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         ),
         books=tuple(book_info(header, roster) for header in status.books),
         channels=tuple(
-            _with_ability(_channel_info(channel, status), abilities.get(channel.channel))
+            _with_ability(_channel_info(channel, status), abilities.get(channel.channel), status.missing_sats)
             for channel in (*hosted.values(), *hidden)
         ),
         sendable_msat=totals.sendable_msat,
@@ -221,7 +221,7 @@ def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
     return info if certified is None else _as_certified(info, hosted.phase, certified)
 
 
-def _with_ability(info: Channel, ability: Ability | None) -> Channel:
+def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> Channel:
     if ability is None or info.phase is ChannelPhase.FAILED:
         has_ended = info.phase in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
         ability = Ability(Condition.ENDED if has_ended else Condition.OPENING)
@@ -237,7 +237,7 @@ def _with_ability(info: Channel, ability: Ability | None) -> Channel:
         receivable_msat=ability.receivable_msat,
         min_send_msat=ability.min_send_msat,
         min_receive_msat=ability.min_receive_msat,
-        warnings=warnings_of(ability),
+        warnings=warnings_of(ability, missing_sats),
     )
 
 

@@ -15,7 +15,6 @@ from itertools import count
 
 from assent._client.addresses.addresses import address_for_key
 from assent._client.fees import Fee
-from assent._client.paying import start_payment
 from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment
@@ -23,6 +22,7 @@ from assent._client.payments import waiting
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
+from assent._client.payments.starting import PaymentPlanner
 from assent._client.records import wallet_of
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from cluster.errors import ChainError, Refused, UsageError, Waiting
@@ -135,7 +135,9 @@ class Moves:
         return output_of(script, amount_sats, f"wallet {wallet.known.wallet.charter.name}")
 
     def _pay(self, command: PaymentCommand, order: Order) -> None:
-        plan = start_payment(command, order)
+        planner = PaymentPlanner(command.wallet, order)
+        command.prepare(planner)
+        plan = command.instruct(planner)
         command.settle(plan)
         state = command.wallet.ledger.state(plan.payment.id)
         payment = state.payments[plan.payment.id]

@@ -20,18 +20,18 @@ def totals_of(status: Status, must_stay_on: int) -> Totals:
     receivable_msat = total_receivable_msat(abilities)
     warnings = [*_wallet_warnings(by_id, len(set(status.awake)), must_stay_on)]
     if receivable_msat < sum(each.inbound_msat for each in abilities):
-        warnings.append(too_few_coins(receivable_msat))
+        warnings.append(too_few_coins(receivable_msat, status.missing_sats))
     ranges = tuple(
         (each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat
     )
     return Totals(sum(each.sendable_msat for each in abilities), receivable_msat, tuple(warnings), ranges)
 
 
-def warnings_of(ability: Ability) -> tuple[ChannelWarning, ...]:
+def warnings_of(ability: Ability, missing_sats: int) -> tuple[ChannelWarning, ...]:
     """Return the warnings of one channel."""
     warnings = [ChannelWarning(ChannelWarningCode(each.code), each.line) for each in ability.hindrances]
     if ability.receivable_msat < ability.inbound_msat:
-        warnings.append(too_few_coins(ability.receivable_msat))
+        warnings.append(too_few_coins(ability.receivable_msat, missing_sats))
     return tuple(warnings)
 
 

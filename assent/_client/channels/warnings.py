@@ -43,12 +43,17 @@ class ChannelWarning(Struct, frozen=True):
     message: str
 
 
-def too_few_coins(receivable_msat: int) -> ChannelWarning:
-    """Return the warning for channels that could receive more if the wallet had more coins."""
+def too_few_coins(receivable_msat: int, missing_sats: int) -> ChannelWarning:
+    """Return the warning for channels that could receive more with a coin of `missing_sats`, which is 0 if unknown."""
+    coin = (
+        f"{sats(missing_sats)} more"
+        if missing_sats
+        else "170_218sat for each channel (at the default exit_rate)"
+    )
     return ChannelWarning(
         ChannelWarningCode.TOO_FEW_COINS,
         f"being paid more than {sats(receivable_msat // 1000)} at once needs on-chain coins for a forced close; send "
-        "the channel wallet about 170_000sat for each channel (at the default exit_rate), and let it confirm",
+        f"the channel wallet {coin} in one payment, and let it confirm",
     )
 
 

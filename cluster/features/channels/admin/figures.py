@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from heapq import nlargest
 
 from msgspec.structs import replace
 
@@ -15,7 +14,7 @@ from lightning.log.closing_duty import book_warning, locks_left
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
-from policy.judging.exit_coins import FEE_COINS, exit_cost_sats, htlcs_cost_sats
+from policy.judging.exit_coins import exit_cost_sats, htlcs_cost_sats, missing_coin_sats
 
 __all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "spare", "spare_for_updates"]
 
@@ -59,9 +58,7 @@ def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[in
     needed = sum(exit_cost_sats(channel.proposal.limits.max_htlcs, fee_rate) for channel in exits)
     incoming, outgoing = (sum(len(each.parts) for each in held) for held in (state.accepted, state.payments))
     needed += htlcs_cost_sats(incoming, outgoing, fee_rate) if exits else 0
-    largest = nlargest(FEE_COINS, coins_sats)
-    # Only three coins pay for an exit, so a new one takes the place of the third.
-    return 0 if sum(largest) >= needed else needed - sum(largest[: FEE_COINS - 1])
+    return missing_coin_sats(needed, coins_sats)
 
 
 def spare(members: Iterable[MemberHeard], need: int) -> int:

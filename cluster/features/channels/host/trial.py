@@ -9,6 +9,7 @@ from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.peers import Connection
 from cluster.features.channels.host.records import Note, Opening
+from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Done, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.protocol.messages.codec import Message
@@ -52,12 +53,21 @@ class Trials:
 
     def _run(self, asked: TryChannel, message: Message) -> Job[None]:
         try:
-            yield from _try(self._wallet, asked, message)
+            yield from _try_twice(self._wallet, asked, message)
             self._results[message.header.request_id] = None
         except Refusal as refusal:
             self._results[message.header.request_id] = refusal
         finally:
             self._running, self._results = None, dict(list(self._results.items())[-_REMEMBERED:])
+
+
+def _try_twice(wallet: WalletParts, asked: TryChannel, message: Message) -> Job[None]:
+    try:
+        yield from _try(wallet, asked, message)
+    except Refusal as refusal:
+        if refusal.tag != Trouble.INTERRUPTED:
+            raise
+        yield from _try(wallet, asked, message)
 
 
 def _try(wallet: WalletParts, asked: TryChannel, message: Message) -> Job[None]:

@@ -10,6 +10,7 @@ from worlds.controlled import code_of
 from worlds.mainnet_channels import MainnetCluster
 from worlds.oracles import chain_section
 
+from assent._client.channels.books import needs_book
 from assent._client.channels.mainnet import check_book, check_dealer, check_opening
 from assent._device.checklist import _open_drill
 from cluster.features.channels.protocol.requests import Phase
@@ -118,8 +119,10 @@ def test_host_and_client_pass_over_a_book_from_the_host_s_device():
     assert (said := refusal(world)).tag == "channel-mainnet" and "coord-client" in said.reason
     assert code_of(lambda: check_dealer(link, header.dealer)) == "channels-on-mainnet"
     assert code_of(lambda: check_book(link, header)) == "channels-on-mainnet"
-    assert code_of(lambda: check_opening(link, world.status())) == "channels-on-mainnet"
+    assert code_of(lambda: needs_book(link, world.status(), header.dealer)) == "channels-on-mainnet"
+    before = world.status()
     good = world.give_book("spare-client")
+    assert needs_book(link, before, good.dealer) and not needs_book(link, world.status(), header.dealer)
     check_opening(link, world.status())
     assert world.accept().channel.proposal.book == good
 

@@ -1,0 +1,41 @@
+"""A trial of an opening leaves no trace, and older machines get nothing that they cannot read."""
+
+from worlds.channels import ADDRESS, SATS, Cluster
+from worlds.nested import fresh
+
+from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
+from cluster.features.channels.signer.part import channels_of
+from lightning.wire import messages as wire
+
+
+def tried(world, **options):
+    asks, request_id = TryChannel(world.peer.node_id, ADDRESS, SATS, **options), fresh()
+    while (refused := world.ask(asks, request_id).refused) and refused.tag == TRIAL_RUNS:
+        world.run(ms=1_000)
+    return refused and refused.tag
+
+
+def test_a_trial_outlasts_a_lost_connection_and_stores_nothing():
+    world, cuts = Cluster(), [True]
+    assert tried(world, offers=False) is None and not world.peer.heard
+    assert tried(world, height=world.blocks.tip + 1) == NOT_READY
+    world.on_message = lambda sender, addressee: addressee == "peer" and cuts and cuts.pop() and world.cut()
+    assert tried(world) is None
+    assert [type(message) for message in world.peer.heard] == [wire.OpenChannel, wire.Error]
+    assert not world.status().channels and not world.member("node0").judging.decisions.approved
+    world.open()
+
+
+def test_older_members_are_not_asked_and_an_older_host_is_not_told(monkeypatch):
+    world, orders = Cluster(), []
+    parts = world.hosted().parts
+    assert world.status().dealers == (world.seats["client"].identity.public,)
+    world.tamper = lambda member, order, reply: orders.append(order) or reply
+    monkeypatch.setattr(parts.context.versions, "revision", lambda who: 8)
+    for name in world.node_names:
+        channels_of(world.node(name))._is_current = lambda coordinator: False
+    world.run(ms=6_000)
+    assert tried(world) is None and TryProposal not in map(type, orders)
+    assert (parts.members.dealers(), parts.members.missing_sats(1)) == (None, None)
+    assert "170_218sat" in parts.members.coins_advice(1)
