@@ -6,7 +6,7 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from assent._client.channels.closing import Closing, _unpublished
+from assent._client.channels.close_outcome import CloseWatch
 from assent._client.channels.events import ClosingPlanned
 from assent._client.channels.health import health_of
 from assent._client.channels.listing import channel_list
@@ -215,7 +215,7 @@ def test_a_false_secret_only_brings_a_warning(ahead, secret):
     [info] = channel_list(cluster.wallet, cluster.roster, cluster.status()).channels
     assert info.trouble_code == PEER_AHEAD and "channel-at-risk" in cluster.findings()
     assert info.trouble in ClosingPlanned(info, None).describe()
-    assert "add --force" not in str(_unpublished(info, Closing("", False, None, 0)))
+    assert "add --force" not in str(CloseWatch(None, force=False, raised_sats=0)._unsigned(info))
     assert not cluster.errors() and not cluster.informed()
     cluster.close(force=True)
     cluster.finish()
