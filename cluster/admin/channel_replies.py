@@ -86,7 +86,7 @@ class ChannelHealth(Struct, frozen=True):
 
     Attributes:
         spare_for_updates, spare_for_exits: how many more members may fail. Below 0, too many have.
-        is_estimate: the missing sats are by the default `exit_rate`, since a client knows no policy.
+        is_estimate: the missing sats are by the `exit_rate` that the host names, since a client knows no policy.
         needs_host: why the members cannot do without a coordinator, or "".
     """
 

@@ -204,7 +204,7 @@ def channel_cluster(
     people: Mapping[str, Sequence[str]] | None = None,
     listeners: Sequence[str] = (),
     host_listens: bool = True,
-    coins: int = COINS,
+    coins: int | None = None,
 ) -> Iterator[ChannelCluster]:
     """Run a cluster with a funded channel wallet and no books. Its host and `listeners` listen on loopback."""
     profiles = dict.fromkeys(MEMBERS[:members], policy or (REPOSITORY / "configs" / "home.yaml").read_text())
@@ -223,8 +223,8 @@ def channel_cluster(
         cluster.start(COORDINATOR, *cluster.nodes)
         world.setup_talk = _set_up(cluster, threshold)
         address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]
-        if coins:
-            confirm(btcd, btcd.give(address, COIN_SATS, coins), DEPTH)
+        if coins != 0:
+            confirm(btcd, btcd.give(address, COIN_SATS, coins or COINS), DEPTH)
         yield world
 
 

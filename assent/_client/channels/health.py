@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from assent._client.channels.funding import exit_coins_sats
 from assent._client.channels.host_link import HostLink
+from assent._client.channels.reserve import exit_rate_of
 from assent._client.payments.coins import classify
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
@@ -39,7 +40,6 @@ from lightning.group import Group
 from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
 from lightning.views import ChannelView, Ending
-from policy.judging.exit_coins import exit_rate
 
 __all__ = ["ask_health", "free_coins_sats", "health_of", "without_host"]
 
@@ -107,7 +107,7 @@ def health_of(
         late=tuple(each for pair in timed for each in _late(status, *pair)),
         exit_coins_missing_sats=None
         if coins_sats is None
-        else missing_sats(state, exits, coins_sats, exit_rate(None)),
+        else missing_sats(state, exits, coins_sats, exit_rate_of(status)),
         is_estimate=True,
         warnings=tuple(
             f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.reason)}"

@@ -259,7 +259,7 @@ def _exit_coins(health: ChannelHealth) -> Iterator[ChannelFinding]:
         text = f"the wallet's free coins are {sats(missing_sats)} short of what closing its channels by force may cost"
         do = "send the channel wallet that much more in one coin, and let it confirm"
         if health.is_estimate:
-            text += " at the default exit_rate"
+            text += ", by this client's estimate"
         # Without a deadline, an exit that confirms late loses only time.
         severity = INFO if health.is_estimate else CRITICAL if _is_urgent(health) else WARNING
         yield ChannelFinding("channel-exit-coins", severity, text, do)

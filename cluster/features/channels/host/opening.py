@@ -103,6 +103,7 @@ def connect(hosted: Hosted) -> Job[Connection]:
     yield from wait(lambda: hosted.connection, REDIAL_MS)
     # An opening uses up a book, even if the peer never answers.
     yield from wait(lambda: not hosted.ping_if_quiet(), CONNECT_MS)
+    yield from wait(lambda: hosted.connection, REDIAL_MS)  # the ping may have found the connection dead
     if (connection := hosted.connection) is None or hosted.is_peer_silent:
         raise unreachable(hosted)
     negotiation.check_alive(hosted, Talk(connection, hosted.id))

@@ -17,7 +17,7 @@ def tried(world, **options):
 
 
 def test_a_trial_outlasts_a_lost_connection_and_stores_nothing():
-    world, cuts = Cluster(), [True]
+    world, cuts = Cluster(), [True, True]
     assert tried(world, offers=False) is None and not world.peer.heard
     assert tried(world, height=world.blocks.tip + 1) == NOT_READY
     world.on_message = lambda sender, addressee: addressee == "peer" and cuts and cuts.pop() and world.cut()

@@ -51,6 +51,7 @@ def every_order(world):
         orders.AskSecret(channel.id, 0),
         orders.SignCommitment(channel.id, 0, world.nonces(Place.THEIR_COMMITMENT), close.peer_nonce),
         orders.AskNonces(channel.id, Place.THEIR_COMMITMENT, (0, 1), 2),
+        orders.TryProposal(world.proposal, world.close_request(force=False)),
         orders.AskClose(channel.id, world.close_request(force=False)),
         close,
         orders.AskPayment(world.close_request(force=False)),
