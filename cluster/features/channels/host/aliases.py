@@ -48,7 +48,11 @@ class AliasKeeper:
     def _exchange(self, members: list[int], known: dict[bytes, bytes]) -> Job[None]:
         self._asked_ms |= dict.fromkeys(members, self._wallet.context.now_ms)
         yield from self._wallet.rounds.ask(
-            KeepAliases(tuple(known.items())), Aliases, need=len(members), members=members, is_valid=self._take
+            KeepAliases(tuple(known.items())),
+            Aliases,
+            need=len(members),
+            members=members,
+            is_valid=self._take,
         )
 
     def _take(self, member: int, reply: Aliases) -> bool:
@@ -64,4 +68,5 @@ class AliasKeeper:
 def _has_missed_ready(hosted: Hosted) -> bool:
     """Return True if the channel is in use, and another host or lost records had the peer's `channel_ready`."""
     channel = hosted.channel
-    return hosted.note.second_point is None and any(each.number for each in (*channel.ours, *channel.theirs))
+    is_used = any(each.number for each in channel.ours) or any(each.number for each in channel.theirs)
+    return is_used and hosted.note.second_point is None

@@ -45,7 +45,7 @@ class GossipWork:
         """
         self._intake.set_sources({known.connection: (known.peer, known.features) for known in partners})
         self._intake.peers = peers
-        others, now_s = [], int(self._wall_clock())
+        others, now_s = list[PeerEvent](), int(self._wall_clock())
         for event in events:
             if isinstance(event, Received) and isinstance(event.message, Gossip):
                 self._intake.take(event.connection, event.message, now_s)
