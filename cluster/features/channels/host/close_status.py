@@ -26,7 +26,7 @@ NO_OFFER_MS = 600_000
 UNCONFIRMED_BLOCKS = 36
 
 _MAX_QUOTED_CHARS = 220
-"""Leaves room for our advice in the line."""
+"""Leaves space for our advice in the line."""
 
 
 def note_signed(hosted: Hosted) -> None:
@@ -36,7 +36,7 @@ def note_signed(hosted: Hosted) -> None:
 
 
 def progress_of(hosted: Hosted) -> CloseProgress | None:
-    """Return how far a close has come, or None if none is requested or waits for a block."""
+    """Return how far a close has come, or None if none is requested or unconfirmed."""
     note, f = hosted.note, hosted.wallet.group.f
     if not _signed(hosted):
         return None if note.closing is None else CloseProgress(is_requested=True)

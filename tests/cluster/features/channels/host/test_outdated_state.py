@@ -8,6 +8,7 @@ from worlds.nested import fresh
 
 from assent._client.channels.close_outcome import CloseWatch
 from assent._client.channels.events import ClosingPlanned
+from assent._client.channels.following import Follower
 from assent._client.channels.health import health_of
 from assent._client.channels.listing import channel_list
 from cluster.features.channels.coordinator import host_of
@@ -91,7 +92,8 @@ def test_a_forced_close_is_refused_and_the_peers_commitment_is_swept():
     assert all(cluster.member(name).warnings for name in cluster.node_names)
     listing = channel_list(cluster.wallet, cluster.roster, cluster.status())
     assert listing.sendable_msat == listing.receivable_msat == 0
-    assert _unpublished(listing.channels[0], Closing("", True, None, 0)).code == "channel-refused"
+    watch = CloseWatch(Follower(None, cluster.channel_id, cluster.status(), None), force=True, raised_sats=0)
+    assert watch._failure(listing.channels[0]).code == "channel-refused"
 
     before_sats, theirs = cluster.balance_sats(), cluster.peer.commitment_tx()
     cluster.blocks.offer(theirs)
