@@ -135,11 +135,11 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
         path |= {"hash": "0" * 64} if "{hash}" in route.path else {}
         body = (
             {"body": example(route.body.__name__), "media_type": "application/json"}
-            if route.method == "POST"
+            if route.body.__struct_fields__
             else {}
         )
         check(route, operation.Case(path_parameters=path, **body))
-        needs_channels = route.name in ("get_channel", "pay_invoice", "create_invoice", "get_invoice")
+        needs_channels = route.name.endswith(("_channel", "_invoice"))
         assert max(statuses[route.name]) < 300 or needs_channels, route.name  # this wallet has none
         if (
             route.method == "GET"
