@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from msgspec import convert
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from assent._client.books.channels import channel_funds
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
@@ -76,13 +76,20 @@ def _ordered(wallet: ChannelWallet) -> list[Channel]:
 
 
 def _abilities(wallet: ChannelWallet, sums: tuple[int, ...]) -> WalletAbilities:
-    each = tuple(_ability(channel, channel.condition.value) for channel in _ordered(wallet))
-    return WalletAbilities(wallet.wallet, _ability(wallet, None), each, *sums)
+    each = tuple(
+        replace(
+            _ability(channel),
+            condition=channel.condition.value,
+            min_receive_sats=min(-(-channel.min_receive_msat // 1000), channel.sats),
+        )
+        for channel in _ordered(wallet)
+    )
+    return WalletAbilities(wallet.wallet, _ability(wallet), each, *sums)
 
 
-def _ability(subject: Channel | ChannelWallet, condition: str | None) -> AbilityShown:
+def _ability(subject: Channel | ChannelWallet) -> AbilityShown:
     warnings = tuple(short(warning.message) for warning in subject.warnings[:MAX_WARNINGS])
-    return AbilityShown(subject.sendable_msat // 1000, subject.receivable_msat // 1000, warnings, condition)
+    return AbilityShown(subject.sendable_msat // 1000, subject.receivable_msat // 1000, warnings)
 
 
 def _sums(datadir: DataDir, name: str) -> tuple[int, ...]:

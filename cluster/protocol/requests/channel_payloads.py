@@ -85,6 +85,7 @@ class AbilityShown(Payload, frozen=True):
     receivable_sats: Sats
     warnings: Annotated[tuple[ShortText, ...], Meta(max_length=MAX_WARNINGS)]
     condition: Code | None = None
+    min_receive_sats: Sats = 0
 
 
 class WalletAbilities(Payload, frozen=True):

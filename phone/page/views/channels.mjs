@@ -50,7 +50,7 @@ function quorumTrouble(wallet) {
 const abilityRows = (can) => [[t("lightning.sendable"), hideable(can.sendable_sats)], [t("lightning.receivable"), hideable(can.receivable_sats)]];
 
 // A warning may quote the host or a peer, and may name amounts.
-const reasons = (warnings, kind = "warn") => warnings?.length > 0 && notice(kind, isHidden()
+export const hindrances = (warnings, kind = "warn") => warnings?.length > 0 && notice(kind, isHidden()
   ? el("p", {}, t("channel.reasons.hidden"))
   : warnings.map((text) => el("p", {}, el("bdi", {}, quoted(text)))));
 
@@ -133,13 +133,14 @@ function channelCard(channel, height, can) {
     el("h3", { class: !isStuck && (channel.is_certified || hasEnded(channel)) && TONES[channel.phase] }, stuck || phaseOf(channel)),
     has(`channel.ending.${ending}`) && el("p", {}, t(`channel.ending.${ending}`)),
     !channel.is_certified && !hasEnded(channel) && el("p", {}, t("channel.uncertified")),
-    reasons(can?.warnings, isStuck || trouble ? "warn" : "info"),
+    hindrances(can?.warnings, isStuck || trouble ? "warn" : "info"),
     trouble && !can?.warnings.some((text) => text.includes(trouble)) && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
     facts([
       [t("channel.peer"), el("code", {}, peerName(channel.peer))],
       [t("channel.capacity"), hideable(channel.sats)],
       [t("channel.ours"), isLive && channel.ours_sats !== null && hideable(channel.ours_sats)],
       ...(isOpen && can ? abilityRows(can) : []),
+      [t("channel.least"), isOpen && can?.min_receive_sats > 1 && money(can.min_receive_sats)],
       [t("channels.returning"), comingBack(channel, height)],
       [t("channel.returned"), channel.returned_sats > 0 && hideable(channel.returned_sats)],
       confirmationRow(channel),
@@ -155,7 +156,7 @@ function walletCard(wallet) {
     faultNotice(wallet),
     kind && notice(kind, el("b", {}, t("channels.too-few")), text && el("p", {}, text)),
     wallet.at_ms > 0 && facts([...totals(wallet), [t("channels.members.asleep"), names(asleep)]]),
-    reasons(wallet.abilities?.total.warnings),
+    hindrances(wallet.abilities?.total.warnings),
     wallet.members.map(({ name, trouble }) => trouble && el("p", { class: "claim" }, rich("channels.members.says", { name: visible(name), text: el("bdi", {}, quoted(trouble)) }))),
     wallet.at_ms > 0 && !wallet.channels.length && el("p", { class: "soft" }, t("channels.none")));
 }

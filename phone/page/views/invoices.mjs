@@ -3,6 +3,7 @@ import { hideableMsat, isHidden, moneyMsat } from "../amounts.mjs";
 import { address, button, card, details, el, facts, field, folded, notice, qr, typed } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, grouped, moment, quoted, until, withoutCommands } from "../words.mjs";
+import { channelWallets, hindrances } from "./channels.mjs";
 import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
 import { numberCard } from "./payment.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
@@ -89,6 +90,7 @@ channelPayment.polls = true;
 
 export async function newInvoice(app, { wallet, holder }) {
   const most = (await lightningWallets(app, 9_000)).find((one) => one.holder === holder)?.receivable_msat;
+  const warnings = (await channelWallets(app, 9_000)).find((one) => one.wallet === holder)?.abilities?.total.warnings;
   const create = async () => {
     const made = await app.phone.act("make-invoice", { wallet, holder, amount: typedAmount(), note: typed("note") });
     known.set(`invoice ${made.hash}`, made);
@@ -99,7 +101,7 @@ export async function newInvoice(app, { wallet, holder }) {
     title: t("new-invoice.title"),
     lead: t("new-invoice.lead"),
     back: app.back,
-    body: [card(
+    body: [hindrances(warnings), card(
       field("amount", t("send.amount"), typeof most === "number" ? t("new-invoice.most", { amount: hideableMsat(most, Math.floor) }) : "", { inputmode: "decimal" }, unitChoice()),
       field("note", t("new-invoice.note"), t("new-invoice.note.hint"), { maxlength: 150, autocapitalize: "sentences" }))],
     acts: [button(t("new-invoice.create"), create)],

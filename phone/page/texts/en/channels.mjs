@@ -61,6 +61,7 @@ export default {
   "channel.peer": "Peer",
   "channel.capacity": "Capacity",
   "channel.ours": "Your balance",
+  "channel.least": "Receives no less than",
   "channel.theirs": "The peer’s balance",
   "channel.confirmations": "Confirmations",
   "channel.confirmations.of": "{count} of {needed}",
