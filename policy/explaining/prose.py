@@ -151,8 +151,11 @@ def _channels(profile: Profile) -> list[Sentence]:
     if profile.channels is None:
         return []
     from policy.explaining.channels import channel_sentences  # imported late: most profiles allow no channels
+    from policy.judging.channel_parts import part_sentences
 
-    return [Sentence("Channels", profile.channels.line, text) for text in channel_sentences(profile.channels)]
+    parts = (f"{text[0].upper()}{text[1:]}." for text in part_sentences(profile, (2, 3), (3, 4), (3, 5)))
+    texts = (*channel_sentences(profile.channels), *parts)
+    return [Sentence("Channels", profile.channels.line, text) for text in texts]
 
 
 # Rules.

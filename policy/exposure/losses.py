@@ -31,6 +31,7 @@ from policy.exposure.phases import Budget, in_phases
 from policy.exposure.places import Place, layers
 from policy.exposure.rehearsal import Rehearsal
 from policy.exposure.relaxing import faces, unchecked
+from policy.judging.channel_parts import with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import node_part
 from policy.profile.profile import Profile
@@ -183,9 +184,8 @@ def _of_rule(
         times, name = times * place.scripts, f"{name}/{place.name}"
     total, count = rule.sum_sats, rule.count
     if rule.per is Per.KIND and place.by_channel:
-        wallet = structs.replace(
-            wallet, t=wallet.n
-        )  # a member may allow all of a budget that only payments use
+        # The files do not say how many members may be hostile. The most gives a member the largest part.
+        wallet = structs.replace(wallet, t=with_quorum(wallet, wallet.n).w)
     yield Budget(
         name,
         None if total is None else node_part(total, layer, wallet) * times,

@@ -17,6 +17,7 @@ from policy.exposure.circumstances import circumstances_of
 from policy.exposure.losses import DAY, Loss, Thefts, windows_of
 from policy.exposure.places import Place, places_of
 from policy.exposure.relaxing import unchecked
+from policy.judging.channel_parts import part_sentences
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes
 from policy.profile.profile import Profile
@@ -158,6 +159,7 @@ def survey(
     )
     notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
     notes += [CHANNELS_ASSUMED] if any(profile.channel_rules for profile in every) else []
+    notes += dict.fromkeys(text for each in every for text in part_sentences(each, (threshold, len(roles))))
     return Survey(
         threshold, roles, bands, kept, _rescue(on_chain, kept), losses, tuple(notes), unchecked(every)
     )

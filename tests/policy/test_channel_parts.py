@@ -1,0 +1,31 @@
+"""Every tool states the daily sum that a member of a channel wallet really allows."""
+
+import pytest
+from e2e.tour import REPOSITORY
+
+from assent.cli.commands import run
+from cluster.features.channels.signer.policy import channel_policy_lines
+from cluster.io.settings.files import profile_of_texts
+from cluster.signer.judge.profiles import Profiles
+
+READY = REPOSITORY / "configs" / "channels.yaml"
+
+
+def printed(capsys, *words):
+    assert run(["policy", *map(str, words)]) == 0
+    return " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.parametrize(
+    ("t", "n", "w", "part"), [(2, 3, 3, "200_000sat"), (3, 4, 3, "133_333sat"), (3, 5, 4, "150_000sat")]
+)
+def test_approve_explain_and_the_file_agree(capsys, t, n, w, part):
+    lines = channel_policy_lines(Profiles(profile_of_texts, "mainnet"), "mainnet", ("laptop",), w=w, n=n)
+    assert f"until {part} in 24 hours" in lines[0]
+    assert f"{part} in a {t}-of-{n}" in printed(capsys, "explain", READY)
+    assert part in READY.read_text()
+
+
+def test_who_can_counts_the_part_of_a_3_of_4(capsys):
+    text = printed(capsys, "who-can", *[READY] * 4, "--roles", "a,b,c,d", "--threshold", 3, "--stolen", "a")
+    assert "133_333sat in a 3-of-4" in text and "in 24h: at most 20_199_998" in text
