@@ -126,3 +126,21 @@ def test_we_accept_exactly_the_fields_that_btclib_does():
 def test_a_changed_character_is_noticed():
     text = write_invoice(key("us"), "regtest", TERMS)
     assert not any(by_us(text[:at] + "qp"[text[at] == "q"] + text[at + 1 :]) for at in range(0, len(text), 3))
+
+
+@pytest.mark.parametrize(
+    ("bit", "name"),
+    [
+        (30, "AMP"),
+        (24, "blinded"),
+        (262, "blinded"),
+        (54, "keysend"),
+        (148, "trampoline"),
+        (100, "feature 100"),
+    ],
+)
+def test_a_required_feature_is_named_and_an_optional_one_ignored(bit, name):
+    fields = [(letter, bolt11.bytes_words(bytes(32))) for letter in "psh"]
+    with pytest.raises(NotProven, match=f"^the invoice requires .*{name}.*plain invoice"):
+        read_payable(signed([*fields, ("9", bolt11.number_words(1 << bit))]), "regtest")
+    assert read_payable(signed([*fields, ("9", bolt11.number_words(2 << bit))]), "regtest")
