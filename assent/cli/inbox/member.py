@@ -94,6 +94,7 @@ class _Approval:
             self._output.talk(
                 f"wallet {matter.wallet} is ready; keep its verified backup {path} off this device"
             )
+            self._warn_of_port()
             facts |= {"backup": str(path), "words": list(copy.fingerprint)}
         state = find_matter(self._node, matter.id).state
         if state not in {Stage.COPIED, Stage.COMPLETE}:
@@ -121,6 +122,12 @@ class _Approval:
         else:
             node.approve(matter.id, signer, accept_unreviewed=is_accepted)
         return path
+
+    def _warn_of_port(self) -> None:
+        # The node opens its port only once it has the wallet, so another program may have taken it meanwhile.
+        wallets = self._node.status().channels or ()
+        for trouble in {wallet.health.cannot_listen for wallet in wallets if wallet.health} - {""}:
+            self._output.talk(f"warning: {one_line(trouble)}", Level.WARNING)
 
     def _resume(self) -> Path | None:
         self._output.talk(f"you have already approved wallet {self._charter.name}")
@@ -174,6 +181,7 @@ class _Approval:
         if self._charter.network == "mainnet" and needs.terms_fault:
             self._output.talk(f"note: {needs.terms_fault}", Level.WARNING)
         elif self._charter.network == "mainnet" and self._asks:
+            self._output.talk("The next answers go into the policy above, and replace its dealer and peers.")
             cap = cap or f"{self._ask(self._cap_question(), None, cap_of)}sat"
             dealer, peers = dealer or self._dealer(needs), peers or self._peers()
         if cap:

@@ -1,0 +1,172 @@
+"""One `assent approve` sets a member's backend, listener and, on mainnet, its cap, dealer and peers."""
+
+import socket
+from types import SimpleNamespace
+
+import click
+import pytest
+from e2e.tour import REPOSITORY
+from worlds.controlled import call, code_of
+from worlds.mainnet_channels import MainnetNodes
+from worlds.ports import free_port
+
+from assent.cli.commands import run
+from assent.cli.inbox import member
+from assent.node import Node
+from cluster.admin.channel_requests import ApproveChannels, GetMemberNeeds
+from cluster.features.channels.protocol.terms import MAX_PEERS
+from cluster.io.settings.files import profile_of_text
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.io.walletdb.backend_config import NodeBackend
+from cluster.process.config import Config, read_config, write_config
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION
+from cluster.protocol.records.journal import CharterAnswered
+from cluster.protocol.roster.roster import digest
+from cluster.signer.node.owner_commands import Answer
+
+PEERS = [b"\x02" + x.to_bytes(32) for x in (1, 2, 3, 4, 6, 8)]
+IDS = [peer.hex() for peer in PEERS]
+SCRIPT = ("--yes", "--accept-unreviewed")
+
+
+@pytest.fixture
+def world():
+    world = MainnetNodes(3, 4)
+    for name in world.node_names:
+        world.see_chain(name)
+    world.proposed = world.charter(0, "channels")
+    world.subject = digest(encode(world.proposed))
+    world.propose(world.proposed)
+    assert world.run(lambda: all(world.node(name).plan(world.subject) for name in world.node_names))
+    return world
+
+
+@pytest.fixture
+def datadir(tmp_path):
+    datadir = DataDir(tmp_path, "mainnet")
+    datadir.backup_dir.mkdir(parents=True)
+    config = Config("node", "node0", "mainnet", chain=(NodeBackend("127.0.0.1:1"),))
+    write_private(datadir.config_file, write_config(config))
+    return datadir
+
+
+@pytest.fixture
+def approve(world, datadir, monkeypatch):
+    """Return a function that runs the command on node0, and presses Ctrl-C when it has nothing more to type."""
+    monkeypatch.setattr("assent.cli.call.Call.locate", lambda call: datadir)
+    monkeypatch.setattr(Node, "_call", lambda node, request: call(world, "node0", request))
+    monkeypatch.setattr(
+        Node, "_call_as_owner", lambda _, request, key: call(world, "node0", request, as_owner=True)
+    )
+    monkeypatch.setattr(Node, "use_settings", lambda *_: None)
+    monkeypatch.setattr(member, "owner_signer", lambda call, node: None)
+    monkeypatch.setattr(member, "own_address", str)
+    for module in ("assent.cli.inbox.member", "assent._device.channels.member_backup"):
+        clock = SimpleNamespace(time=lambda: world.now.wall_ms / 1000, monotonic=float)
+        monkeypatch.setattr(f"{module}.time", clock)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+
+    def approve(*options, typed=()):
+        answers = list(typed)
+
+        def prompt(question, **more):
+            click.echo(question, err=True)
+            if not answers:
+                raise click.Abort
+            return answers.pop(0)
+
+        monkeypatch.setattr("click.prompt", prompt)
+        code = run(["approve", world.subject.hex(), "--wait", "0s", *options])
+        assert not answers
+        return code
+
+    return approve
+
+
+def stage(world):
+    return world.node("node0").plan(world.subject).stage
+
+
+def first_rule(world):
+    """Restart node0, let the others approve, and return node0's rule for channels."""
+    world.restart("node0")
+    for name in world.node_names[1:]:
+        world.answer(name, Answer(world.subject, True, accepts_unreviewed=True))
+    assert world.run(lambda: stage(world) == "made")
+    return world.node("node0").judge.profiles.profile_for(world.proposed.wallet_id).channels
+
+
+def test_each_wrong_answer_is_asked_again_and_the_terms_outlast_a_restart(world, approve, datadir, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        free = f"127.0.0.1:{free_port()}"
+        listen = ("0.0.0.0", f"127.0.0.1:{taken.getsockname()[1]}", free)
+        terms = ("15", "0sat", "0.015 BTC", "coord-client", "node1", "spare-client")
+        peers = ("02ab", " ".join(IDS), ",".join(IDS[:5]))
+        backup = (f"{tmp_path}/absent/", str(datadir.config_file), "")
+        assert approve(typed=("yes", "unreviewed", *listen, *terms, *peers, *backup)) == 5
+    assert read_config(datadir).member_listen == f"tcp://{free}"
+    rule = first_rule(world)
+    assert (rule.total_sats, list(dict(rule.dealers))) == (1_500_000, ["spare-client"])
+    assert rule.accept.peers == set(PEERS[:5])
+
+
+@pytest.mark.parametrize("options", [(), ("--peers", "anyone")])
+def test_with_a_cap_strangers_open_channels_only_if_the_owner_says_so(world, approve, options):
+    assert approve(*SCRIPT, "--cap", "1btc", *options) == 0
+    assert (first_rule(world).accept is not None) == bool(options)
+
+
+def test_without_a_cap_the_policy_has_none(world, approve):
+    assert approve(*SCRIPT) == 0 and first_rule(world).total_sats is None
+
+
+@pytest.mark.parametrize(
+    ("options", "typed"),
+    [
+        ((), ("yes", "unreviewed", "1btc")),
+        (("--yes", "--cap", "1btc"), ("yes",)),
+        ((*SCRIPT, "--dealer", "client"), ()),
+        ((*SCRIPT, "--chain", "default"), ()),
+    ],
+)
+def test_an_interrupted_or_invalid_approval_changes_nothing(world, approve, datadir, options, typed):
+    before = datadir.config_file.read_text()
+    assert approve("--listen", f"127.0.0.1:{free_port()}", *options, typed=typed) not in {0, 1}
+    assert (stage(world), datadir.config_file.read_text()) == ("proposed", before)
+
+
+def test_a_late_owner_is_asked_nothing(world, approve, capsys):
+    world.node("node0").plan(world.subject).expires_at_ms = 1
+    assert approve("--json") and "proposal-ended" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("policy", "is_allowed"), [("solo", True), ("couple", False), ("company", False), ("channels", False)]
+)
+def test_terms_do_not_get_round_the_consents_of_a_loosening(world, monkeypatch, policy, is_allowed):
+    profiles, text = (
+        world.node("node0").judge.profiles,
+        (REPOSITORY / "configs" / f"{policy}.yaml").read_text(),
+    )
+    monkeypatch.setattr(profiles, "profile_for", lambda wallet_id: profile_of_text(text))
+    assert bool(call(world, "node0", GetMemberNeeds(world.subject)).terms_fault) != is_allowed
+    if is_allowed:
+        return
+    request = ApproveChannels(world.subject, True, "1btc", "", "")
+    assert code_of(lambda: call(world, "node0", request, as_owner=True)) == "command-not-applicable"
+    assert stage(world) == "proposed"
+
+
+def test_the_node_itself_checks_the_acknowledgement_and_the_dealer(world):
+    def refusal(*fields):
+        return code_of(lambda: call(world, "node0", ApproveChannels(world.subject, *fields), as_owner=True))
+
+    assert refusal(False, "1btc", "", "") == "unreviewed-protocol"
+    assert refusal(True, "1btc", "coord-client", "") == "invalid-name"
+
+
+def test_the_longest_terms_fit_into_the_record():
+    terms = 21 * 10**14, "n" * 31, tuple(PEERS[:MAX_PEERS])
+    assert CHANNEL_TERMS.put(CharterAnswered(0, bytes(32), True), terms, [TAIL_REVISION])
