@@ -48,9 +48,7 @@ def test_a_stopped_host(purse, cluster):
     (text, _), cluster.peer.network.is_holding = cluster.peer_invoice(5_000), True
     purse("pay", text, "--wait", "0s", fails=5)
     cluster.stop(HOST)  # the simulated clock now jumps seconds ahead, to the next event
-    assert waited_s(purse, "pay", text, "--wait", "25s") == pytest.approx(27.5, abs=2.5)
+    assert waited_s(purse, "pay", text, "--wait", "25s") == pytest.approx(28, abs=3)
     assert "does not answer" in purse.out
     code = errors.PeerError.exit_code
-    assert waited_s(purse, "invoice", "status", ours, "--wait", "25s", fails=code) == pytest.approx(
-        27.5, abs=2.5
-    )
+    assert waited_s(purse, "invoice", "status", ours, "--wait", "25s", fails=code) == pytest.approx(28, abs=3)

@@ -76,7 +76,7 @@ BAD = {
     "at most": TEXT + "q" * 8_000,
     "for signet": invoice(1, network="signet"),
     "high S": high_s(),
-    "unknown even": invoice(1, features=1 << 100, check_validity=False),
+    "requires feature 100": invoice(1, features=1 << 100, check_validity=False),
     "shortest form": bech32.encode("lnbcrt500000n", bech32.decode(TEXT, m=1)[1], m=1).decode(),
 }
 

@@ -142,8 +142,8 @@ class Invoices:
             return issued
         # An entry in flight is never replaced, so its `accept` is as final as a certified one.
         steps = () if records.pending is None else records.pending.steps
-        accepted = (*records.state.accepted, *(step for step in steps if isinstance(step, Accept)))
-        if any(each.invoice.payment_hash == payment_hash for each in accepted):
+        coming = {step.invoice.payment_hash for step in steps if isinstance(step, Accept)}
+        if payment_hash in coming or records.state.accepted_for(payment_hash):
             raise Refusal(BEING_PAID, "its payment has been accepted")
         if issued is None:  # stored all the same, or a `RestoreInvoices` on its way would make it payable
             self._use_allowance(client)
