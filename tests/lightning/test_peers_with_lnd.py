@@ -80,6 +80,25 @@ def test_a_payment_avoids_a_peer_that_has_fallen_silent(net):
     world.reaches(net.cheap_channel, trouble="", ours_sats=97_998)
 
 
+def test_a_peer_that_calls_while_a_member_sleeps_is_resumed_on_that_connection(net):
+    world, txid = net.world, net.dear_channel["funding_txid"]
+
+    def flaps():
+        return [
+            it["flap_count"] for it in net.dear("GET", "/v1/peers")["peers"] if it["pub_key"] == net.node_id
+        ]
+
+    first = flaps()
+    world.cluster.stop("cloud")
+    world.until("lnd has called again", lambda: flaps() > first)
+    outlast(net, time.monotonic() + 2)
+    second = flaps()
+    world.cluster.start("cloud")
+    world.until("lnd can use the channel", lambda: net.dear.channel(txid))
+    net.dear.pay(world.invoice(1_000))
+    assert flaps() == second
+
+
 def test_a_person_has_time_between_connecting_and_offering(net):
     outlast(net, net.called_s + PERSON_S)
     assert net.shop.is_connected(net.node_id)

@@ -59,11 +59,15 @@ def hold(cluster):
     return order, preimage
 
 
-def test_a_single_payment_takes_four_entries(cluster):
+@pytest.mark.parametrize(("quiet_ms", "entries"), [(60_000, 4), (1_000, 5)])
+def test_a_single_payment_takes_four_entries(cluster, monkeypatch, quiet_ms, entries):
+    """It takes one more if its HTLC must wait for the answer to a ping."""
+    monkeypatch.setattr("cluster.features.channels.host.peers.QUIET_MS", quiet_ms)
+    cluster.run(ms=1_500)
     before = state(cluster).height
     assert cluster.pay_invoice(cluster.peer_invoice(MSAT)[0]).preimage
     cluster.wait(lambda: len(cluster.channel.theirs) == 1)
-    assert state(cluster).height == before + 4
+    assert state(cluster).height == before + entries
 
 
 def test_a_preimage_counts_although_the_peer_never_signs_its_fulfil(cluster):
