@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.channel_replies import ChannelHealth
 from cluster.coordinator.coordinator import Coordinator
-from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.host import Host
 from cluster.protocol.machine.parts import Pace, Part
@@ -70,21 +68,6 @@ class Hosting(Part):
         due_ms = self.host.tick(turn)
         self.host.keep_shares(self._board, turn)
         return due_ms
-
-    def health(self) -> tuple[ChannelHealth, ...]:
-        """Return the channels' figures and findings for each wallet that this coordinator hosts."""
-        found = []
-        for wallet_id, wallet in self.host.wallets.items():
-            if wallet.accounts.is_following:
-                name, group, status = (
-                    self._wallets[wallet_id].charter.name,
-                    wallet.parts.group,
-                    wallet.accounts.status(),
-                )
-                found.append(
-                    with_abilities(ChannelHealth(name, group.t, group.w, len(status.state.channels)), status)
-                )
-        return tuple(found)
 
     def _can_reach(self, node: bytes, now_ms: int) -> bool:
         is_member = self._roster.role_of(node) == "node"

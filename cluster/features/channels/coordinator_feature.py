@@ -16,10 +16,9 @@ def _load_host(coordinator: Coordinator) -> Part:
 
 
 def _status(coordinator: Coordinator, now: Now) -> dict[str, object]:
-    from cluster.features.channels.coordinator import Hosting
+    from cluster.features.channels.admin.hosted import hosted_health
 
-    part = coordinator.parts.find(Hosting)
-    return {"channels": part and part.health()}
+    return {"channels": tuple(hosted_health(coordinator))}
 
 
 HOSTING = Controlled[Coordinator](
