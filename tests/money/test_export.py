@@ -232,7 +232,7 @@ def test_the_file_is_never_overwritten_unasked_and_never_half_written(pocket, mo
     assert pocket("export", "--out", "out", "--force", fails=3)["error"]["code"] == "not-a-file"
     assert pocket("export", fails=2)["error"]["kind"] == "UsageError"
 
-    def fill_the_disk(row, balance_sats):
+    def fill_the_disk(row, *balances):
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr("assent._client.books.export._cells", fill_the_disk)

@@ -9,7 +9,9 @@ from pathlib import Path
 import pytest
 from handset.browser import Browser, missing
 from handset.channels import CHANNELS, channels
+from msgspec import to_builtins
 
+from assent.ui.history import Entry
 from assent.ui.server import DashboardServer, page_files
 
 pytestmark = [
@@ -99,6 +101,30 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
             page.picture(Path(folder) / "desk-stale-overview.png")
         page.press("History")
         page.reads("Refused")
+
+
+def test_a_move_between_coins_and_a_channel_has_no_sign_and_its_cost_has_one(monkeypatch):
+    entries = [
+        Entry(NOW_S, "", "confirmed", "channel-fee", 0, 951_922, channel_sats=0, channel_fee_sats=770),
+        Entry(NOW_S, "ab" * 32, "confirmed", "channel-close", 902_230, 951_922),
+        Entry(NOW_S, "", "confirmed", "overpaid", 0, 49_692, channel_sats=3_000),
+        Entry(NOW_S, "cd" * 32, "confirmed", "channel-open", -900_000, 49_692, 308, name="channel"),
+    ]
+    monkeypatch.setitem(
+        REPLIES, "history", REPLIES["history"] | {"entries": to_builtins(entries), "count": 4}
+    )
+    with served() as (server, browser):
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("Moved into a channel")
+        page.press("History")
+        page.reads("4 entries")
+        assert (
+            "\N{MINUS SIGN}770" in page.text
+            and "+902" not in page.text
+            and "\N{MINUS SIGN}900" not in page.text
+        )
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / "desk-channel-history.png")
 
 
 def test_channels_get_a_card_and_a_view_once_there_is_a_channel_wallet(monkeypatch):
