@@ -85,7 +85,6 @@ def test_one_command_moves_savings_deals_and_opens(world, lnd):
     try:
         world.until("the channel is open", approve_and_mine, 1)
         done = cluster.finish(process)
-        print(done.talk)
         assert done.need()["phase"] == "open"
     finally:
         process.kill()

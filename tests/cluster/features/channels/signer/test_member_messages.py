@@ -72,7 +72,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 21
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 22
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
