@@ -6,10 +6,13 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
-from worlds.channel_cluster import DEPTH, channel_cluster
+from worlds.channel_cluster import DEPTH, AnchoredCluster, channel_cluster
 from worlds.graphs import CHAIN, node, secret
 from worlds.lnd import Lnd, confirm, until
+from worlds.releases import mixed, release
 
+from assent.demo.local_cluster import CLIENT
+from cluster.errors import Waiting
 from curve import Point
 from lightning.gossip.graph import Graph
 from lightning.gossip.intake import Intake
@@ -83,11 +86,16 @@ def test_lnd_answers_full_batches_and_its_list_shows_a_closed_channel(btcd, hub)
     assert graph.unlisted == {int(channels[0]["chan_id"])}
 
 
-def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, shop, tmp_path):
-    with channel_cluster(tmp_path, btcd) as world:
+@pytest.mark.parametrize("older", [None, release(13)])
+def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, shop, tmp_path, older):
+    """With `older`, the host and one member run that release."""
+    with channel_cluster(tmp_path, btcd, kind=mixed(older) if older else AnchoredCluster) as world:
+        for name in ("home", "office", CLIENT) if older else ():
+            world.cluster.upgrade(name)
         world.deal(1)
         channel = world.open_to(hub, SATS)
         shop.catch_up()
+        world.until("gossip has come", lambda: world.pay(shop.invoice(100), "--dry-run").code == 0, 1)
         world.until("the graph is loaded", lambda: world.listing()["graph_loading"] is None)
         world.pay(shop.invoice(100)).need()  # so little that lnd gets no anchor of its own
         world.until("lnd has no HTLC", lambda: not hub.channel(channel["funding_txid"])["pending_htlcs"])
@@ -95,12 +103,20 @@ def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, sh
         world.raise_fees()
         hub.close_channel(txid, force=True)
         theirs = world.spender(txid, int(vout))
-        world.close(channel, "--force")
+        assert world.run("close", channel["id"], "--force", "--yes", "--wait", "0s").code in (
+            0,
+            Waiting.exit_code,
+        )
         child = world.spender(theirs, world.amounts_sats(theirs).index(330))
         vbytes = sum(world.transaction(each)["vsize"] for each in (theirs, child))
         assert 25 < world.fees_sats(theirs, child) / vbytes < 45
         btcd.mine(1)
         confirm(btcd, world.spender(theirs, 1), DEPTH)
         world.reaches(channel, ending="their-commitment")
-        for name in world.cluster.nodes:
-            assert "spent-unheard" not in str(world.cluster.run(name, "status").facts)
+        if older:
+            world.until("it knows no such child", lambda: has_alarm(world, "cloud"), 1)
+            assert not has_alarm(world, "home")
+
+
+def has_alarm(world, name):
+    return "spent-unheard" in str(world.cluster.run(name, "status").facts)
