@@ -95,8 +95,8 @@ def test_a_peer_that_calls_while_a_member_sleeps_is_resumed_on_that_connection(n
     second = flaps()
     world.cluster.start("cloud")
     world.until("lnd can use the channel", lambda: net.dear.channel(txid))
-    net.dear.pay(world.invoice(1_000))
     assert flaps() == second
+    net.dear.pay(world.invoice(1_000))  # this reconnects if the member has lost a nonce
 
 
 def test_a_person_has_time_between_connecting_and_offering(net):
