@@ -52,8 +52,12 @@ def outlast(net, moment_s):
 
 
 def test_a_peer_that_the_host_has_called_opens_a_channel_with_the_printed_line(net):
-    done = net.world.run("accept", "--call", f"{net.cheap.key}@127.0.0.1:{net.cheap.port}").need()
-    assert (done["listens"], done["missing_sats"]) == ("", 0)
+    words = "accept", "--call", f"{net.cheap.key}@127.0.0.1:{net.cheap.port}"
+    done = net.world.run(*words).need()
+    assert not done["listens"]
+    net.world.until(
+        "the members see the deposit", lambda: net.world.run(*words).need()["missing_sats"] == 0, 1
+    )
     net.cheap_channel = opens_and_pays(net, net.cheap, done["command"])
     assert net.cheap_channel["address"] == f"127.0.0.1:{net.cheap.port}"
 

@@ -124,6 +124,10 @@ class Inviter:
         yield from wallet.context.wait(lambda: wallet.log.is_working, MEMBERS_WAIT_MS)
         if (refusal := members_obstacle(wallet)) is not None:
             raise refusal
+        if offer_rule(wallet) is not None:  # just after a start, members have yet to find the wallet's coins
+            yield from wallet.context.wait(
+                lambda: wallet.members.missing_sats(1) is not None, MEMBERS_WAIT_MS
+            )
         yield from self._listen(asked) if asked.peer is None else self._call(asked.peer, asked.address)
 
     def _listen(self, asked: AcceptChannels) -> Job[None]:
