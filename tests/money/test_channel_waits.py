@@ -19,10 +19,12 @@ def waited_s(purse, *words, fails=5):
     return time.monotonic() - started
 
 
-@pytest.mark.parametrize(("wait", "expected_s"), [("0s", 5), ("8s", 8)])
+@pytest.mark.parametrize(("wait", "expected_s"), [("0s", 6), ("8s", 8)])
 def test_a_held_payment(purse, cluster, wait, expected_s):
+    purse("pay", cluster.peer_invoice(1_000)[0], "--wait", "0s")  # members that have just started are slow
     (text, _), cluster.peer.network.is_holding = cluster.peer_invoice(5_000), True
     assert waited_s(purse, "pay", text, "--wait", wait) == pytest.approx(expected_s, abs=1.5)
+    assert "on their way" in purse.out
     cluster.peer.release()
 
 

@@ -40,12 +40,12 @@ from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
 from cluster.protocol.records.payments import PaymentKind
 
-__all__ = ["PaymentCommand"]
+__all__ = ["PROMPT_S", "PaymentCommand"]
 
 _MOST_PLANS = 200
 """How often a command plans again because another one stored its payment first."""
 
-_LEAST_S, _PROMPT_S = 5.0, 30.0
+_LEAST_S, PROMPT_S = 5.0, 30.0
 """How long a payment through channels gets under the shortest wait, and if the caller has set none."""
 
 _NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
@@ -295,7 +295,7 @@ class PaymentCommand:
 
     def channel_wait_s(self) -> float:
         """Return how long the host of a channel wallet may take from now on."""
-        return max(self._deadline - time.monotonic(), _LEAST_S if self.wait_s or self.is_timed else _PROMPT_S)
+        return max(self._deadline - time.monotonic(), _LEAST_S if self.wait_s or self.is_timed else PROMPT_S)
 
     def note_stored(self, payment_id: bytes, *, was_paid: bool) -> None:
         """Make this the command's payment, which was stored without `instruct`."""

@@ -15,7 +15,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
 from assent._client.payments import standing
 from assent._client.payments.authority import Authority
-from assent._client.payments.command import PaymentCommand
+from assent._client.payments.command import PROMPT_S, PaymentCommand
 from assent._client.payments.errors import trouble_error
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import PaymentResult, payment_result
@@ -32,6 +32,9 @@ __all__ = ["ask_quote", "settle"]
 
 _VERDICTS_S = 3.0
 """How long a command stays for the verdicts that say who must approve."""
+
+_RECEIPT_S = 2.0
+"""How long a command that does not wait stays after slow verdicts."""
 
 FEE_S = 3.0
 """How long a command stays after the receipt for the certificate of the fee."""
@@ -133,19 +136,29 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
             raise _pending(command, payment, driver.obstacle)
         if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
             return False
+        if not command.wait_s and stage == (Status.AWAITING_APPROVAL, "") and line.fresh:
+            # As for a transaction, not waiting still includes the members' first verdicts.
+            end_s = max(end_s, min(now_s + _RECEIPT_S, first_s + PROMPT_S))
         if now_s >= end_s:
             if absence is not None or line.latest is None:
                 raise line.silence()
             return False
-        try:
-            line.wait(min(_LOOK_EVERY_S, end_s - now_s))
-            absence = None
-        except PeerError as error:  # a host that restarts goes on with the payment
-            if plan.role is not Role.PAY:
-                raise
-            if absence is None:
-                command.wallet.progress(StillPending(payment.short_id, str(error)))
-            absence = error
+        absence = _listen(command, plan, line, absence)
+
+
+def _listen(
+    command: PaymentCommand, plan: Plan, line: NewsLine, absence: PeerError | None
+) -> PeerError | None:
+    """Wait briefly for news. Return the error if the host is away, and report it unless it already was."""
+    try:
+        line.wait(_LOOK_EVERY_S)
+    except PeerError as error:  # a host that restarts goes on with the payment
+        if plan.role is not Role.PAY:
+            raise
+        if absence is None:
+            command.wallet.progress(StillPending(plan.payment.id.hex()[:12], str(error)))
+        return error
+    return None
 
 
 def _delay(payment: Payment) -> str:
