@@ -58,7 +58,7 @@ If w of n members must approve and f may be hostile, each allows (w-f)/(n-f) of 
 The sections of a profile and of its base both apply.
 Adding or removing the section loosens a profile.
 So does any change of `exit_rate`, which also limits claims' fees.
-On mainnet, so does writing the first `total`.
+On mainnet, so does writing the first `total` after the wallet is made.
 Lowering or removing it stops only new channels.
 
 A funding transaction is also an ordinary spend, with deny rules, tiers, budgets and intents.

@@ -113,12 +113,13 @@ def use(
     config = replace(config, chain=backends, socks=proxy_of(socks) if socks else config.socks)
     report = check_new_backend(call.output.report, datadir, config)
     facts, text = ({"nodes": ""}, "no chain backend is set") if report is None else _render(call, report)
+    saved: dict[str, object] = {"config": str(datadir.config_file)}
     if config.role == "node":
-        facts["applied"] = apply_settings(call, datadir, config)
+        saved["applied"] = apply_settings(call, datadir, config)
     else:
         save_settings(datadir, config)
         call.output.talk(f"  saved in {datadir.config_file}")
-    call.output.give({**facts, "config": str(datadir.config_file)}, text)
+    call.output.give({**facts, **saved}, text)
 
 
 def _datadir(call: Call, node: bool) -> DataDir:

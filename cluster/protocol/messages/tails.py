@@ -100,7 +100,9 @@ VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", STATUS_AIR_GAP.t
 
 ChannelTerms = tuple[int, str, tuple[bytes, ...] | None]
 """For a channel wallet's first policy: the cap in satoshis, the dealer or "", and the peers, or None for anyone."""
-CHANNEL_TERMS: Field[ChannelTerms] = Field(80, "CharterAnswered", "terms", ChannelTerms)
+CHANNEL_TERMS: Field[ChannelTerms] = Field(
+    80, "CharterAnswered", "terms", tuple[int, str, tuple[bytes, ...] | None]
+)
 
 INVOICE_TOKEN = Field(101, "InvoiceRecord", "token", bytes)
 DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)

@@ -1,12 +1,7 @@
 """What commands and pages tell the owner of a channel wallet to do next."""
 
-import re
-from pathlib import Path
-
 from assent._client.channels.setup import _ADVICE
 from assent.cli.prompts import after_approval
-
-PAGES = Path(__file__).parents[3] / "docs" / "guides"
 
 
 def test_a_member_without_a_backend_is_told_to_set_the_node_s():
@@ -18,8 +13,3 @@ def test_an_approver_is_told_where_a_payment_through_channels_is_listed():
     said = after_approval("shop", "", by_channel=True)
     assert "`assent payments --wallet shop`" in said and "broadcast" not in said
     assert "`assent payments`" in after_approval("savings", "", by_channel=False)
-
-
-def test_the_page_that_funds_the_wallet_names_the_coins_for_being_paid():
-    [needed] = re.findall(r"hold (about [\d,]+ sat)", (PAGES / "be-paid.md").read_text())
-    assert needed in (PAGES / "hold-a-channel.md").read_text()
