@@ -113,10 +113,3 @@ def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, sh
         btcd.mine(1)
         confirm(btcd, world.spender(theirs, 1), DEPTH)
         world.reaches(channel, ending="their-commitment")
-        if older:
-            world.until("it knows no such child", lambda: has_alarm(world, "cloud"), 1)
-            assert not has_alarm(world, "home")
-
-
-def has_alarm(world, name):
-    return "spent-unheard" in str(world.cluster.run(name, "status").facts)

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from worlds.channel_members import World
 
 from cluster.signer.judge.chain_report import Spent, WalletOnChain
+from cluster.signer.node.chain import CATCH_UP_MS
 from lightning.bolt3 import commitment
 from lightning.bolt3.tx import REPLACEABLE, Input, Output, Tx
 from lightning.duties import our_commitments
@@ -31,4 +32,6 @@ def test_only_a_child_that_returns_the_coin_raises_no_alarm(is_theft, is_ours):
     coins = ((COIN, 50_000, wallet_script(world.group, 0, 0)),)
     spent = Spent(child.txid(), child.to_bytes(), coins, 50_000 if is_theft else 1_670, 0, ())
     world.nodes.see_chain(member.name, {world.wallet.wallet_id: WalletOnChain(spends=(spent,))})
+    if not is_ours:
+        world.nodes.tick(member.name, CATCH_UP_MS)
     assert ("spent-unheard" in member.node.chain.alarms(world.nodes.now.wall_ms)) == is_theft
