@@ -16,7 +16,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.protocol.members.copies import open_backup
-from cluster.protocol.wallets.backup import Sharing, qr_parts, qr_png, qr_text
+from cluster.protocol.wallets.backup import Sharing
+from cluster.protocol.wallets.backup_paper import qr_parts, qr_png, qr_text
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["backup"]

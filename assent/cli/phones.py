@@ -12,7 +12,7 @@ from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["phone"]
 

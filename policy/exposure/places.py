@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from policy.judging.rules import dust_limit
-from policy.profile.cases import CaseSwap
-from policy.profile.made_up_swaps import SOME_NODE, made_up_lockup
+from policy.profile.cases import SOME_NODE, CaseSwap
+from policy.profile.made_up_swaps import made_up_lockup
 from policy.profile.profile import Clause, Profile
 from policy.profile.values import INVOICES, Destinations
 from taproot import SpendOutput, WalletPath

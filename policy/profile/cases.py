@@ -8,8 +8,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve import tagged_hash
 from policy.profile.values import CoinSet
 from policy.verdict import Outcome
+from taproot.spend import NODE
+
+SOME_NODE = NODE + b"\x02" + tagged_hash("assent/policy/stranger", b"node")
+"""A Lightning node that no profile names."""
 
 
 @dataclass(frozen=True, slots=True)

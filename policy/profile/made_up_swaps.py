@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from curve import tagged_hash
-from policy.profile.cases import CaseSwap
+from policy.profile.cases import SOME_NODE, CaseSwap
 from policy.profile.swap_limits import BLOCK_MS
 from taproot.spend import (
-    NODE,
     ChannelPayment,
     Invoice,
     Network,
@@ -17,8 +16,6 @@ from taproot.spend import (
     spend_of_payment,
 )
 
-SOME_NODE = NODE + b"\x02" + tagged_hash("assent/policy/stranger", b"node")
-"""A Lightning node that no profile names."""
 _NEVER_S = 2**36
 
 

@@ -10,6 +10,7 @@ from typing import TypeVar
 from curve import tagged_hash
 from policy.judging.tags import CHAIN_TAGS
 from policy.profile.cases import (
+    SOME_NODE,
     Case,
     CaseChain,
     CaseClient,
@@ -21,7 +22,6 @@ from policy.profile.cases import (
     CaseWallet,
     CaseWord,
 )
-from policy.profile.made_up_swaps import SOME_NODE
 from policy.profile.read_values import (
     Context,
     one_or_more,

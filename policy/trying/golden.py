@@ -26,8 +26,8 @@ from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.judging.tags import CHAIN_QUORUM
-from policy.profile.cases import Case, CaseGrant, CasePayment, CaseSpent
-from policy.profile.made_up_swaps import SOME_NODE, made_up_lockup, made_up_payment
+from policy.profile.cases import SOME_NODE, Case, CaseGrant, CasePayment, CaseSpent
+from policy.profile.made_up_swaps import made_up_lockup, made_up_payment
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.quorum import Seat

@@ -18,7 +18,8 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalC
 from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.protocol.wallets.backup import qr_parts, read_backup
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 from taproot import Network, OutPoint, WalletPath, address_to_script
 
 pytestmark = pytest.mark.slow

@@ -22,7 +22,7 @@ from cluster.io.settings.files import parse_settings, profile_of_texts
 from cluster.io.settings.time_zones import _names, zone_of
 from cluster.protocol.keys.sealed import seal_with_key
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.wallets.backup import qr_png
+from cluster.protocol.wallets.backup_paper import qr_png
 from frost.reshare import accuse, convicts
 from policy.explaining.prose import explain_profile
 from policy.trying.golden import run_cases

@@ -13,7 +13,8 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.wallets.backup import qr_parts, read_backup
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 
 
 @dataclass

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from stored.archives import releases
 
-from cluster.protocol.wallets.backup import qr_parts, read_backup
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 
 
 @pytest.mark.parametrize("archive", [*releases("release-{}.tar.gz"), *releases("devices-{}.tar.gz")])

@@ -27,7 +27,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.process.gateway_config import host_of
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.destinations_shown import destination_lines
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 from cluster.signer.judge.profiles import Texts
 from policy.explaining.prose import explain_profile
 from policy.profile.wording import duration, remaining

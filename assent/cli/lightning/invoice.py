@@ -30,7 +30,7 @@ from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, o
 from assent.events import Level
 from cluster.errors import ClusterError, NoQuorum, PeerError, Refused, Waiting
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 from taproot import Network
 
 __all__ = ["invoice"]

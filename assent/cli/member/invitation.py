@@ -30,7 +30,7 @@ from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.process.config import read_config
 from cluster.protocol.members.statements import Edits
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["FolderHost", "TerminalHost", "invite", "next_steps"]
 

@@ -12,7 +12,7 @@ from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.events import Level
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["hand_out", "no_sync_option", "receive"]
 

@@ -10,7 +10,7 @@ from assent._client.values import script_of
 from assent._device.airgap.signer import WalletStatus, open_signer
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import UsageError
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 from taproot import RECEIVE
 
 _wallet_option = click.option("--wallet", default="", help="Wallet name (needed only if there are several).")

@@ -33,7 +33,6 @@ from cluster.protocol.wallets.backup_file import (
     without_links,
     write_backup,
 )
-from cluster.protocol.wallets.backup_paper import from_parts, qr_parts, qr_png, qr_text
 from cluster.protocol.wallets.backup_wallets import backup_of, every_wallet, in_order, others_of
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -57,9 +56,6 @@ __all__ = [
     "validate_backup",
     "made_ms_in",
     "others_of",
-    "qr_parts",
-    "qr_png",
-    "qr_text",
     "read_backup",
     "without_links",
     "write_backup",
@@ -68,7 +64,11 @@ __all__ = [
 
 def decode_backup(data: bytes) -> Decoded:
     """Parse a JSON file, or the texts of a backup's QR codes in any order. Raise BackupError if it is damaged."""
-    return Decoded(from_parts(data)) if re.match(rb"\s*ASSENT1/", data) else from_file(data)
+    if not re.match(rb"\s*ASSENT1/", data):
+        return from_file(data)
+    from cluster.protocol.wallets.backup_paper import from_parts  # imported late: a node reads only files
+
+    return Decoded(from_parts(data))
 
 
 def read_backup(data: bytes) -> tuple[Backup, Wallet]:

@@ -31,16 +31,8 @@ from cluster.protocol.roster.public_part import (
     write_public_part,
 )
 from cluster.protocol.roster.roster import NodeEntry, RosterError
-from cluster.protocol.wallets.backup import (
-    Backup,
-    BackupError,
-    backup_of,
-    qr_parts,
-    qr_png,
-    qr_text,
-    read_backup,
-    write_backup,
-)
+from cluster.protocol.wallets.backup import Backup, BackupError, backup_of, read_backup, write_backup
+from cluster.protocol.wallets.backup_paper import qr_parts, qr_png, qr_text
 from cluster.protocol.wallets.wallet import Wallet
 from curve import SecretScalar, tagged_hash
 

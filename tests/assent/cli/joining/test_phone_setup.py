@@ -38,7 +38,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_gateway
 from cluster.process.gateway_config import GatewayConfig
-from cluster.protocol.wallets.backup import qr_text
+from cluster.protocol.wallets.backup_paper import qr_text
 
 HOME = "home.localhost"
 OUTPUT = Output(as_json=False)

@@ -47,8 +47,9 @@ from cluster.protocol.records.journal import ComplaintRecord, RequestRecord
 from cluster.protocol.records.members import LinkRecord, Suspended
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import describe
-from cluster.protocol.wallets.backup import BackupError, qr_parts, read_backup, write_backup
+from cluster.protocol.wallets.backup import BackupError, read_backup, write_backup
 from cluster.protocol.wallets.backup_channels import settings_in
+from cluster.protocol.wallets.backup_paper import qr_parts
 
 pytestmark = pytest.mark.slow
 

@@ -16,8 +16,9 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import wallet_keys
-from cluster.protocol.wallets.backup import BackupError, Sharing, qr_parts, read_backup, write_backup
+from cluster.protocol.wallets.backup import BackupError, Sharing, read_backup, write_backup
 from cluster.protocol.wallets.backup_codes import split
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.charter import CharterMember
 
 HOLDERS = ("node0", "node1", "node2", "office")

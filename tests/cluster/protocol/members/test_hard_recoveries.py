@@ -21,7 +21,8 @@ from cluster.protocol.members.copies import history_of, open_backup, verified_hi
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import Edits
-from cluster.protocol.wallets.backup import qr_parts, write_backup
+from cluster.protocol.wallets.backup import write_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.signer.node.owner_commands import QuarantineEnded
 
 pytestmark = pytest.mark.slow

@@ -22,7 +22,8 @@ from cluster.protocol.members.statements import ACKNOWLEDGEMENT, LINK, NewNode, 
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Link
 from cluster.protocol.records.members import LinkRecord
-from cluster.protocol.wallets.backup import Sharing, qr_parts, write_backup
+from cluster.protocol.wallets.backup import Sharing, write_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.origin import origin_of
 from cluster.protocol.wallets.scheme_table import secret_scheme_of
 from frost.reshare import ReshareLink, certify, deal, make_link, read_contribution, recover_share

@@ -25,7 +25,7 @@ from cluster.protocol.members.copies import open_backup
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.requests.drills import copy_digest
-from cluster.protocol.wallets.backup import qr_parts
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import AddressesUsed, BackupShown, QuarantineEnded
 

@@ -21,7 +21,8 @@ from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.public_part import HOST_KEYS
 from cluster.protocol.roster.roster import RosterError, digest
-from cluster.protocol.wallets.backup import Backup, backup_of, every_wallet, in_order, qr_parts, read_backup
+from cluster.protocol.wallets.backup import Backup, backup_of, every_wallet, in_order, read_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.charter import Charter, LeafPlan, check_charter
 from cluster.protocol.wallets.charter_summary import leaf_warnings
 from cluster.protocol.wallets.wallet import Wallet, check_named_wallets, finished, known_keys

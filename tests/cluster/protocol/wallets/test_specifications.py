@@ -10,7 +10,8 @@ from worlds.world import World
 from cluster.protocol.messages.codec import BadMessage, encode
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets import scheme_table
-from cluster.protocol.wallets.backup import backup_of, qr_parts, read_backup
+from cluster.protocol.wallets.backup import backup_of, read_backup
+from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.frost import FROST, Frost
 from cluster.protocol.wallets.musig2 import MUSIG2, Musig2
 from cluster.protocol.wallets.scheme_table import SCHEMES
