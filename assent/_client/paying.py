@@ -114,19 +114,11 @@ def start_cancel(
     """
     command.sync()
     command.payment_id = payment_to_cancel(command.wallet, name)
-    planner = ReplacementPlanner(
-        command.wallet, command.payment_id, Role.CANCEL, fee, on_chain, intent=intent or Intending()
+    return command.instruct(
+        ReplacementPlanner(
+            command.wallet, command.payment_id, Role.CANCEL, fee, on_chain, intent=intent or Intending()
+        )
     )
-    state = command.wallet.ledger.state(command.payment_id)
-    if (
-        (payment := state.payments[command.payment_id]).is_funding
-        and state.standing(payment)
-        and not payment.stop
-    ):
-        from assent._client.channels.overdue import overdue_height
-
-        planner.overdue_height = overdue_height(command, payment)
-    return command.instruct(planner)
 
 
 def settle_cancel(command: PaymentCommand, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:

@@ -20,7 +20,7 @@ class Listening(Hosted):
     """As under a system service, only port 9735 can be used."""
 
     bound = fixed = ""
-    listener = None, None
+    listener, has_proxy = (None, None), False
 
     def listen(self, address):
         self.bound = address if address.endswith(":9735") else ""
@@ -117,6 +117,21 @@ def test_a_peer_that_is_called_must_answer(purse):
     cluster.is_peer_up = True
     done = purse(*words)
     assert done["is_accepting"] and "--connect" not in done["command"] and not cluster.bound
+
+
+def test_a_called_peer_that_has_moved_names_the_address_that_was_tried(purse, monkeypatch):
+    monkeypatch.setattr(purse.cluster, "is_peer_up", False)
+    purse.cluster.cut()
+    peer = f"{purse.cluster.peer.node_id.hex()}@127.0.0.1:9999"
+    purse.printed("channel", "accept", "--call", peer, fails=PeerError.exit_code)
+    assert "127.0.0.1:9735" in purse.said and "assent channel address" in purse.said
+
+
+def test_no_client_exposes_a_host_behind_a_proxy(purse, monkeypatch):
+    monkeypatch.setattr(purse.cluster, "has_proxy", True)
+    purse.printed("channel", "accept", "shop.example", fails=Refused.exit_code)
+    assert "socks" in purse.said and not purse.cluster.bound
+    assert purse("channel", "accept", "a" * 56 + ".onion")["listens"] == "127.0.0.1:9735"
 
 
 def test_no_client_overrides_the_hosts_config(purse):

@@ -12,8 +12,10 @@ from worlds.homely import PASS
 
 from assent._client.payments.command import PaymentCommand
 from cluster.features.channels.host.members import Members
+from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.signer.judging import Judging
 from lightning.log.state import Stage
+from lightning.values import Refusal
 from lightning.wire import messages as wire
 
 pytestmark = pytest.mark.slow
@@ -37,6 +39,10 @@ def text(result):
 
 def moves(saver):
     return saver("payments", "--wallet", "vault")["payments"]
+
+
+def offers(saver):
+    return sum(isinstance(message, wire.OpenChannel) for message in saver.cluster.peer.heard)
 
 
 def be_open(saver):
@@ -109,6 +115,7 @@ def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeyp
     assert not answers and not moves(saver) and not saver.cluster.books
     saver.earn(saver.cluster.wallet, missing_sats)
     saver.printed(*words)
+    assert offers(saver) == 1  # a peer may accept only one
     be_open(saver)
     assert saver.cluster.balance_sats() == RESERVE_SATS
 
@@ -133,6 +140,15 @@ def test_the_shortfall_for_being_paid_is_exact_at_the_members_rate(
     assert f"{missing_sats:_}sat more" in text(saver("invoice", "create", "5000sat", fails=4))
     saver.earn(saver.cluster.wallet, missing_sats)
     assert saver("invoice", "create", "5000sat")["invoice"]
+
+
+def test_members_that_lag_in_the_trial_still_judge_the_opening(saver, monkeypatch):
+    def lag(*_):
+        raise Refusal(NOT_READY, "behind")
+
+    saver.earn(saver.cluster.wallet, 2 * SATS)
+    monkeypatch.setattr(Judging, "try_proposal", lag)
+    assert saver.open()["phase"] == "pending"
 
 
 def test_too_little_for_a_forced_close_costs_no_book(saver):

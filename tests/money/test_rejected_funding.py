@@ -1,5 +1,7 @@
 """Members keep the coins of a signed funding for 2,016 blocks, so the client must keep the funding too."""
 
+import time
+
 import pytest
 from worlds.homely import PASS
 from worlds.nested import number, scalar
@@ -8,6 +10,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.started import RESCUE
 
 from chain.source import NotTaken
+from cluster.protocol.messages.tails import Field
 
 pytestmark = pytest.mark.slow
 
@@ -43,3 +46,27 @@ def test_a_rescue_never_takes_the_coins_of_a_signed_funding(pocket):
     result = pocket("rescue", "--to", RESCUE, "--fee-rate", "9sat/vB", "--replace-payments", *PASS)
     assert [payment["replaced"] for payment in result["unconfirmed_payments"]] == [False]
     assert [payment["status"] for payment in pocket("payments")["payments"]] == ["broadcast"] * 3
+
+
+def test_a_rescue_takes_the_coins_of_an_overdue_funding(pocket):
+    for _ in range(2_200):
+        pocket.node.mine([])
+    pocket("payments")
+    result = pocket("rescue", "--to", RESCUE, "--fee-rate", "9sat/vB", *PASS)
+    assert [payment["replaced"] for payment in result["unconfirmed_payments"]] == [True]
+    pocket.node.confirm()
+    assert sorted(payment["status"] for payment in pocket("payments")["payments"]) == [
+        "confirmed",
+        "confirmed",
+        "failed",
+    ]
+
+
+def test_a_funding_without_a_stored_height_is_overdue_after_three_weeks(pocket, monkeypatch):
+    absent = Field(0, "PaymentRecord", "overdue_height", int)
+    monkeypatch.setattr("assent._client.payment_state.overdue.FUNDING_OVERDUE", absent)
+    cancel, now_ns = ("cancel", "--fee", "9sat/vB", "--wait", "0s", *PASS), time.time_ns
+    assert "21 days" in pocket(*cancel, fails=2)["error"]["text"]
+    monkeypatch.setattr(time, "time_ns", lambda: now_ns() + 21 * 86_400 * 10**9)
+    monkeypatch.setattr(time, "time", lambda: time.time_ns() / 10**9)
+    pocket(*cancel)

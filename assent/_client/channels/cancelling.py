@@ -9,13 +9,13 @@ from assent._client.channels.events import ChannelCancelled
 from assent._client.channels.funding import funding_of, withdraw
 from assent._client.channels.host_link import HostLink, host_link
 from assent._client.channels.results import ChannelPhase
+from assent._client.payment_state.overdue import is_overdue
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
 from assent._client.signing.closing import close_requests
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.requests import CancelChannel, Request, Status
-from cluster.protocol.records.payments import StopReason
 
 __all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 
@@ -31,7 +31,7 @@ def cancel_stopped(link: HostLink, wallet: SyncedWallet, status: Status) -> Stat
         if found is None or found[1].stop is None:
             continue
         # Members give up a signed funding only when they see its cancellation deep in the chain.
-        if found[1].stop.reason is not StopReason.CANCEL and withdraw(wallet, found[1].id):
+        if not is_overdue(*found) and withdraw(wallet, found[1].id):
             status = link.ask(Request(CancelChannel(hosted.channel)))
             if status.refused is None:
                 wallet.progress(ChannelCancelled(found[1].short_id))

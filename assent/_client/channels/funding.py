@@ -25,8 +25,11 @@ from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
+from cluster.protocol.messages.tails import FUNDING_OVERDUE, TAIL_REVISION
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
+from lightning.duties import FUNDING_WAIT_BLOCKS
+from lightning.log.state import Proposal
 from lightning.values import MAX_HTLCS
 from policy.judging.exit_coins import FEE_COINS, receiving_cost_sats
 from policy.profile.wording import sats
@@ -184,13 +187,13 @@ class Funding:
         script = self.wallet.known.wallet.public.script(WalletPath(CHANGE, 0))  # as long as a funding script
         return self._draft(state, script, rate_kvb, None, inputs, spared)
 
-    def hold(self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, shown: Draft) -> None:
+    def hold(self, payment_id: bytes, script: bytes, rate_kvb: int, proposal: Proposal, shown: Draft) -> None:
         """Draft the transaction that pays `script` like the preview `shown`, and store it without an instruction."""
         wallet = self.wallet
         with wallet.ledger.locked():
             replaced = self._replaced()
             state = refresh(wallet.ledger, replaced)
-            draft, _ = self._draft(state, script, rate_kvb, closing_index, shown.coins)
+            draft, _ = self._draft(state, script, rate_kvb, proposal.closing_index, shown.coins)
             if draft.fee_sats > shown.fee_sats:
                 raise ChainError(
                     f"the wallet's coins have changed, so the fee would be {sats(draft.fee_sats)} instead of "
@@ -202,6 +205,9 @@ class Funding:
             terms = AttemptTerms(Role.PAY, rate_kvb, state.now_ms + life_ms(offline=False), coins=coins)
             order = replace(self.order, outputs=(output_of(script, self.amount_sats, "channel"),))
             payment = order.record(payment_id, state.now_ms, rate_kvb, terms.deadline_ms, replaced)
+            payment = FUNDING_OVERDUE.put(
+                payment, proposal.birth_height + FUNDING_WAIT_BLOCKS, [TAIL_REVISION]
+            )
             wallet.ledger.append([payment, record_of(wallet, payment_id, draft.psbt, terms)])
 
     def _replaced(self) -> bytes:

@@ -13,8 +13,8 @@ from assent._client.channels.cancelling import cancel_stopped, close_stopped_req
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningResumed
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import Funding, load, release, withdraw
-from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
-from assent._client.channels.preparing import Opening, Preparation
+from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
+from assent._client.channels.preparing import Opening, Preparation, opening_error
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.model import Payment
@@ -177,7 +177,7 @@ class _Opener:
         shown, rate_kvb = self.preparation.shown, self.preparation.rate_kvb
         assert shown is not None  # the user has confirmed it
         try:
-            self.funding.hold(channel_id[:16], script, rate_kvb, channel.proposal.closing_index, shown)
+            self.funding.hold(channel_id[:16], script, rate_kvb, channel.proposal, shown)
         except ClusterError:
             _cancel(link, channel_id)
             raise
@@ -235,7 +235,7 @@ class _Opener:
         if info.phase is ChannelPhase.FAILED:
             if not info.trouble:
                 raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")
-            raise refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_OPENED)
+            raise opening_error(HostRefusal(info.trouble_code, info.trouble), _NOT_OPENED)
         if info.phase in phases:
             raise Waiting(
                 f"channel {short_id(info)} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "

@@ -26,6 +26,7 @@ from assent._client.payments.command import PaymentCommand
 from assent.events import Event, Level
 from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
 from lightning.book import DEFAULT_BITS
 from lightning.log.tags import Tag
@@ -34,7 +35,7 @@ from policy.judging.exit_coins import exit_rate
 from policy.profile.wording import rate, sats
 from taproot.choose import Draft
 
-__all__ = ["Opening", "Preparation"]
+__all__ = ["Opening", "Preparation", "opening_error"]
 
 _TRIAL_S, _ASK_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 600_000
 
@@ -58,6 +59,13 @@ _NEXT_STEPS: dict[str, str] = {
 """What helps, for the refusals that do not say it themselves."""
 
 
+def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
+    """Return the error for a failed trial or opening, with a next step."""
+    if refused.tag in _NEXT_STEPS and "; " not in refused.reason:
+        refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
+    return refusal_error(refused, lead)
+
+
 @dataclass(frozen=True, slots=True)
 class Opening:
     """A channel as the user asks for it.
@@ -67,7 +75,7 @@ class Opening:
         savings: where missing coins may come from.
         move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
         bits: the size of the book, if one must be dealt.
-        tries_peer: the peer gets a trial offer first.
+        tries_peer: the peer gets a trial offer before coins are moved.
     """
 
     peer: Peer
@@ -85,7 +93,7 @@ class TrialStarted(Event, frozen=True):
 
     def describe(self) -> str:
         """Return what the command waits for."""
-        return "checking that the members and the peer would agree"
+        return "checking that the channel can be opened"
 
 
 class MovePlanned(Event, frozen=True):
@@ -151,9 +159,8 @@ class Preparation:
         deals = not is_asked and self._check_wallet(link, status)
         if not self._has_warned and warn_if_host_needed(link, status, self._wallet.progress):
             self._has_warned = True
-            if (
-                self.shown is not None
-            ):  # that may have been the passphrase, without which the host cannot be asked
+            # The first confirmation may have been the passphrase, without which the host cannot be asked.
+            if self.shown is not None:
                 self._command.ask_to_confirm()
         reserve = reserve_for(self._wallet, status)
         preview, shortage = self._preview(reserve, is_exact=bool(status.exit_rate))
@@ -165,9 +172,10 @@ class Preparation:
                 if self._moves.last is not None:
                     return partial(self._after, self._moves.finish_last)
             move = self._plan_move(reserve)
-        if not is_asked and status.exit_rate and (move or not shortage):
-            self._try(link, None if move or preview is None else preview[0], deals=deals)
-        if move is not None and (start := self._offer(move, reserve)) is not None:
+        start = None if move is None else self._offer(move, reserve)
+        if not is_asked and status.exit_rate and (start or not shortage):
+            self._try(link, None if start or preview is None else preview[0], deals=deals)
+        if start is not None:
             return partial(self._after, start)
         if preview is None:
             assert shortage is not None
@@ -194,11 +202,15 @@ class Preparation:
         return needs_book(link, status, self._command.unlock().keys.identity().public)
 
     def _try(self, link: HostLink, draft: Draft | None, *, deals: bool) -> None:
-        """Raise what the opening would fail with, and wait until the members see the inputs of `draft`."""
+        """Raise what the opening would fail with, and wait until the members see the inputs of `draft`.
+
+        Without one, coins are about to move. Only then is the peer asked, since it may accept only one offer.
+        """
         opening, request_id, deadline = self._opening, os.urandom(32), time.monotonic() + _TRIAL_S
         inputs = () if draft is None else draft.coins
         height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
-        request = Request(TryChannel(*opening.peer, opening.amount_sats, deals, opening.tries_peer, height))
+        offers = opening.tries_peer and draft is None
+        request = Request(TryChannel(*opening.peer, opening.amount_sats, deals, offers, height))
         moved = (
             "no coins moved"
             if self._moves is None or draft is None
@@ -208,12 +220,12 @@ class Preparation:
         self._wallet.progress(TrialStarted())
         while (refused := link.ask(request, request_id, _TRIAL_LIFE_MS).refused) is not None:
             is_late = time.monotonic() >= deadline
-            if refused.tag == NOT_READY and self._moves is not None and inputs and not is_late:
+            if refused.tag == NOT_READY and inputs:
+                if self._moves is None or is_late:
+                    return  # members that lag may approve all the same, and their refusal uses no book
                 request_id = os.urandom(32)
             elif refused.tag != TRIAL_RUNS:
-                if refused.tag in _NEXT_STEPS and "; " not in refused.reason:
-                    refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
-                raise refusal_error(refused, lead)
+                raise opening_error(refused, lead)
             elif is_late:
                 raise Waiting(
                     f"{lead}: the host has no result yet; run this command again", code="channel-waiting"

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, SWEEPING, Attempt, Payment, life_ms
+from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.authority import conforms
 from assent._client.payments.drafting import AttemptTerms, read_payment, record_of, selector_for
 from assent._client.payments.errors import already_paid
@@ -73,7 +74,7 @@ class ReplacementPlanner:
 
     With `on_chain`, even an unsigned or stopped payment is cancelled by a transaction, which makes the result final.
     With `raises_estimate`, a bump pays the least that replaces the payment if the estimate is lower.
-    A channel's funding can only be cancelled, and only from the block `overdue_height` on.
+    A channel's funding can only be cancelled, and only once it is overdue.
     """
 
     wallet: SyncedWallet
@@ -83,7 +84,6 @@ class ReplacementPlanner:
     on_chain: bool = False
     raises_estimate: bool = False
     intent: Intending = field(default_factory=Intending)
-    overdue_height: int | None = None
     _rate_kvb: int | None = None
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
@@ -118,19 +118,14 @@ class ReplacementPlanner:
         return self._replace(plan, state, payment)
 
     def _check_overdue(self, state: PaymentState, funding: Payment) -> None:
-        height, short_id = self.overdue_height, funding.short_id
-        is_cancelling = funding.stop is not None and funding.stop.reason is StopReason.CANCEL
-        if is_cancelling or (
-            self.role is Role.CANCEL and height is not None and state.graph.height >= height
-        ):
+        if is_overdue(state, funding) and (self.role is Role.CANCEL or funding.stop is not None):
             return
+        short_id = funding.short_id
         if state.standing(funding) is None:
             advice = f"until it is signed, `assent channel close {short_id}` cancels it"
-        elif height is None:
-            advice = f"after 2,016 blocks without it, `assent cancel {short_id}` frees its coins while the host runs"
         else:
             advice = (
-                f"if it is not mined by block {height:,}, `assent cancel {short_id}` then frees its coins"
+                f"if it is not mined {overdue_when(funding)}, `assent cancel {short_id}` then frees its coins"
             )
         raise UsageError(
             f"payment {short_id} funds a channel, whose exit is signed for this very transaction, so it cannot be "

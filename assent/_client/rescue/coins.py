@@ -8,6 +8,7 @@ from enum import IntEnum, auto
 from msgspec import Struct
 
 from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.coins import MAX_ANCESTORS, classify
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.other_clients import taken_coins
@@ -66,7 +67,7 @@ class RescueCoins:
         self._rescues = [p for p in state.holders() if _is_rescue(p) and p.stop is None and state.wanted(p)]
         self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
         # Outbidding a stopped payment or its cancellation also evicts the payments that spend their change.
-        stopped = (a for p, sent in self._sent.items() if p.stop and not p.is_funding for a in sent)
+        stopped = (a for p, sent in self._sent.items() if p.stop and not self._is_reserved(p) for a in sent)
         self._falling = self._outbid | state.graph.with_descendants(attempt.txid for attempt in stopped)
         standing = set(filter(self._stands, state.holders()))
         self._coins = classify(wallet, state, set(state.holders()) - standing)
@@ -122,7 +123,7 @@ class RescueCoins:
         evicted, named = self._outbid | self._evicted_by(swept), []
         for payment in self._state.driven:
             sent = [attempt for attempt in self._sent.get(payment, ()) if attempt.pays]
-            if payment.is_funding and (signed := self._state.best(payment)) is not None:
+            if payment.is_funding and (signed := self._state.best(payment)) is not None and signed.pays:
                 sent = [signed]
             if sent and not _is_rescue(payment):
                 is_replaced = sent[-1].txid in evicted
@@ -148,13 +149,19 @@ class RescueCoins:
 
     def _stands(self, payment: Payment) -> bool:
         """Return True if a payment keeps its inputs, so that the rescue takes only its change."""
-        if payment.is_funding:  # the members let nothing else spend the coins of a signed one
+        if self._is_reserved(payment):
             return self._state.best(payment) is not None
         exposed = self._state.exposed(payment)
         return bool(exposed) and not self._gives_way(payment) and exposed[-1].txid not in self._falling
 
+    def _is_reserved(self, payment: Payment) -> bool:
+        """Return True for a funding whose coins the members let nothing else spend, once it is signed."""
+        return payment.is_funding and not is_overdue(self._state, payment)
+
     def _gives_way(self, payment: Payment) -> bool:
-        return payment.stop is not None or _is_rescue(payment) or self._replaces_payments
+        return (
+            payment.stop is not None or _is_rescue(payment) or payment.is_funding or self._replaces_payments
+        )
 
     def _exists(self, held: Utxo) -> bool:
         return bool(held.height) or self._wallet.book.state(held.coin.outpoint.txid) is OnChain.WAITING
@@ -203,6 +210,8 @@ def _advice(payment: Payment, is_replaced: bool) -> str:
         return (
             "can still be mined, so do not pay it again yet; if it is mined, repeat the rescue for its change"
         )
-    if payment.is_funding or payment.has_given_inputs:
+    if payment.is_funding:
+        return f"is unconfirmed, and cannot be replaced; if it is not mined {overdue_when(payment)}, repeat the rescue"
+    if payment.has_given_inputs:
         return "is unconfirmed, and cannot be replaced"
     return "is unconfirmed and goes on; --replace-payments takes its coins too"

@@ -76,7 +76,7 @@ def _stopped(done: Accepting) -> str:
     why = (
         "as `lightning_listen` in its config.yaml says" if done.is_fixed else "for the peers of your channels"
     )
-    return "the host declines all offers" + (
+    return "the host declines all offers to this wallet" + (
         f"; it still listens at {done.listens}, {why}" if done.listens else ""
     )
 

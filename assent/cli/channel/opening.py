@@ -46,7 +46,9 @@ _MOVE_WAIT_S = 2 * 3_600
     help="Size of the book, if one must be dealt; see `assent channel deal`.",
 )
 @click.option(
-    "--no-trial", is_flag=True, help="Make no trial offer first, for a peer that accepts only one offer."
+    "--no-trial",
+    is_flag=True,
+    help="Make no trial offer before a move, for a peer that accepts only one offer.",
 )
 @fee_options(within=6)
 @click.option("--again", is_flag=True, help="Open a second channel with the same peer and amount.")

@@ -107,6 +107,8 @@ CHANNEL_TERMS: Field[ChannelTerms] = Field(
 INVOICE_TOKEN = Field(101, "InvoiceRecord", "token", bytes)
 DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)
 
+FUNDING_OVERDUE = Field(111, "PaymentRecord", "overdue_height", int)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -123,6 +125,7 @@ FIELDS: tuple[Field[Any], ...] = (
     CHANNEL_TERMS,
     INVOICE_TOKEN,
     DESCRIPTION_HASH,
+    FUNDING_OVERDUE,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -267,6 +267,7 @@ class Host:
         context = self._context
         while connection.offers:
             led = [wallet for wallet in self.wallets.values() if wallet.parts.log.leads]
+            led.sort(key=lambda wallet: -wallet.inviter.setting.invited_at_ms)
             obstacles = {wallet: why for wallet in led if (why := wallet.inviter.obstacle()) is not None}
             taker = next((wallet for wallet in led if wallet not in obstacles), None)
             is_starting = not context.is_settled and not all(wallet.parts.log.is_working for wallet in led)

@@ -10,7 +10,7 @@ from cluster.features.channels.host import requests
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.offers import DeclinedOffers, members_obstacle, offer_rule
-from cluster.features.channels.host.opening import CONNECT_MS, MEMBERS_WAIT_MS, REDIAL_MS
+from cluster.features.channels.host.opening import CONNECT_MS, MEMBERS_WAIT_MS, REDIAL_MS, unreachable
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.accepting import CALL_HOURS, Acceptance, AcceptChannels
 from cluster.features.channels.protocol.requests import TRIAL_RUNS
@@ -19,6 +19,7 @@ from lightning.values import Refusal, Value
 
 LISTEN_MS = 10_000
 
+_CALL_MS = CALL_HOURS * 3_600_000
 _KEY, _REMEMBERED = b"setting", 16
 _OFF = "accepting channels is turned off; turn it on with `assent channel accept`"
 _BUSY = "another opening was being judged; ask the peer to try again"
@@ -33,6 +34,11 @@ class Setting(Value, frozen=True):
     listens_since_ms: int = 0
     called: tuple[bytes, str] | None = None
     called_until_ms: int = 0
+
+    @property
+    def invited_at_ms(self) -> int:
+        """When a client last asked for offers, or 0."""
+        return max(self.listens_since_ms, self.called_until_ms - _CALL_MS)
 
 
 _DEFAULT = Setting()
@@ -159,12 +165,15 @@ class Inviter:
             raise Refusal(
                 Trouble.NO_OFFERS, "this peer may not open channels; name it in channels.accept.from"
             )
-        until_ms = context.turn.now.wall_ms + CALL_HOURS * 3_600_000
+        until_ms = context.turn.now.wall_ms + _CALL_MS
         self._tried = replace(self.setting, is_off=False, called=(peer, address), called_until_ms=until_ms)
         peers.failures.pop(peer, None)
         yield from context.wait(lambda: peers.connection(peer) or peer in peers.failures, CONNECT_MS)
         yield from context.wait(lambda: peers.connection(peer), REDIAL_MS)
         if (connection := peers.connection(peer)) is None:
+            for hosted in self._wallet.channels.values():
+                if hosted.needs_peer and hosted.note.peer == peer and hosted.note.address:
+                    raise unreachable(hosted)  # a channel's address comes first
             reason = f"cannot reach the peer at {address} ({peers.failures.get(peer, 'no answer')})"
             raise Refusal(Trouble.PEER_UNREACHABLE, f"{reason}; check that it runs, and its address")
         connection.check_features()

@@ -56,7 +56,7 @@ class PeerLinks:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._network, self._identity, self._clock = network, identity, clock
-        self._dialer, self._has_proxy = Dialer(Connector(socks), wake), bool(socks)
+        self._dialer, self.has_proxy = Dialer(Connector(socks), wake), bool(socks)
         self._wanted: tuple[Mapping[bytes, str], Mapping[bytes, Announced]] = {}, {}
         self._listener: socket.socket | None = None
         self._calls = Bucket(_CALLS_PER_SECOND, _CALLS_AT_ONCE, clock())
@@ -145,13 +145,13 @@ class PeerLinks:
         """Return the addresses to call. A peer that knows us only through Tor must not learn our IP address."""
         if announced is None:
             return (named,)
-        may_use_ip = self._has_proxy or (announced.is_direct and not is_onion(named.rpartition(":")[0]))
+        may_use_ip = self.has_proxy or (announced.is_direct and not is_onion(named.rpartition(":")[0]))
         signed = callable_addresses(announced, self._network, may_use_ip=may_use_ip)
         return tuple(dict.fromkeys(filter(None, (named, *signed))))
 
     def _is_direct(self, link: PeerSocket) -> bool:
         try:
-            return not self._has_proxy and is_public(link.socket.getpeername()[0], self._network)
+            return not self.has_proxy and is_public(link.socket.getpeername()[0], self._network)
         except OSError:
             return False
 

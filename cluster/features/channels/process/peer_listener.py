@@ -22,6 +22,7 @@ _ADVICE = {
     errno.EPERM: "a system service may use only port 9735, and if that fails, run `assent service install` again",
 }
 _OTHER_ADVICE = f"behind a router, run `{_COMMAND} --bind 0.0.0.0`"
+_LOOPBACK = ("127.", "[::1]:")
 
 
 class PeerListener:
@@ -44,6 +45,12 @@ class PeerListener:
         host.note_listening("" if failure else address, failure)
 
     def _listen(self, address: str) -> str:
+        if address and self._links.has_proxy and not self._fixed and not address.startswith(_LOOPBACK):
+            self._links.listen("")
+            return (
+                f"the host uses `socks`, and listening at {address} could show peers its IP address; give `assent "
+                "channel accept` an onion service or --call, or set `lightning_listen` in the host's config.yaml"
+            )
         try:
             self._links.listen(address)
         except OSError as error:

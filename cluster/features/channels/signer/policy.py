@@ -126,7 +126,8 @@ def channel_policy_lines(
     cap = (_NEEDS_CAP,) if network == "mainnet" else ()
     if first_channel_texts(profiles, network, dealers) is None:
         return ("this node's own policy applies to it, with its `channels` section", *cap, *oracles)
-    daily_sats = 200_000 * (w - 1) // (n - 1)  # `payments_part` of the built-in budget
+    f = min(1, n - 1)
+    daily_sats = 200_000 * (w - f) // (n - f)  # `payments_part` of the built-in budget
     return (
         "this node applies the built-in policy `channels` to it, instead of its own: it funds channels of up to "
         "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "

@@ -1,11 +1,15 @@
 """A trial of an opening leaves no trace, and older machines get nothing that they cannot read."""
 
+import pytest
 from worlds.channels import ADDRESS, SATS, Cluster
 from worlds.nested import fresh
 
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.features.channels.signer.part import channels_of
+from lightning.values import Refusal
 from lightning.wire import messages as wire
 
 
@@ -39,3 +43,18 @@ def test_older_members_are_not_asked_and_an_older_host_is_not_told(monkeypatch):
     assert tried(world) is None and TryProposal not in map(type, orders)
     assert (parts.members.dealers(), parts.members.missing_sats(1)) == (None, None)
     assert "170_218sat" in parts.members.coins_advice(1)
+
+
+def test_an_offer_goes_to_the_wallet_that_invited_last(monkeypatch):
+    world, takers = Cluster(), []
+    world.make_channel_wallet(1, "second")
+    world.run(ms=6_000)
+    wallets = list(host_of(world.coordinator).wallets.values())
+    monkeypatch.setattr(type(wallets[0]), "take_offer", lambda wallet, talk, offer: takers.append(wallet))
+    for wallet in reversed(wallets):
+        with pytest.raises(Refusal, match="still trying"):
+            wallet.inviter.ask(AcceptChannels(ADDRESS, peer=world.peer.node_id), fresh())
+        world.run(ms=25_000)
+        world.peer.open(SATS)
+        world.run(ms=2_000)
+    assert takers == wallets[::-1]
