@@ -4,7 +4,15 @@ from assent._client.addresses.addresses import NewAddress
 from assent._client.books.channels import ChannelFunds
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.payments.choosing import Via
-from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelHtlc, ChannelMember, ChannelPhase, ChannelWallet
+from assent._client.channels.results import (
+    Channel,
+    ChannelCondition,
+    ChannelEnding,
+    ChannelHtlc,
+    ChannelMember,
+    ChannelPhase,
+    ChannelWallet,
+)
 from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
@@ -82,8 +90,8 @@ __all__ = [
     "ChannelPhase",
     "ChannelCondition",
     "ChannelEnding",
-    "ChannelFunds",
     "ChannelHtlc",
+    "ChannelFunds",
     "ChannelWarning",
     "ChannelWarningCode",
     "ChannelPayment",
