@@ -77,7 +77,10 @@ def node_verbs() -> dict[str, type[requests.Request]]:
     return typed_verbs(
         NodeHandler(node, b"", world.watch.judges["node0"], sessions=Sessions(node.me))
     ) | requests.by_verb(
-        requests.GetEvidence, member_requests.OpenInvitation, member_requests.OpenFurtherInvitation
+        requests.GetEvidence,
+        member_requests.OpenInvitation,
+        member_requests.OpenFurtherInvitation,
+        channel_requests.UseSettings,
     )
 
 
@@ -135,6 +138,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.open_invitation(bytes(32), bytes(16), bytes(32)),
         lambda: node.open_invitation(bytes(32), bytes(16), bytes(32), is_further=True),
         lambda: lent.sign(b"message"),
+        lambda: node.use_settings(bytes(32), sign),
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),
         lambda: node.use_addresses("vault", 1, 2, sign),
