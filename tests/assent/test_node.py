@@ -138,6 +138,8 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.open_invitation(bytes(32), bytes(16), bytes(32)),
         lambda: node.open_invitation(bytes(32), bytes(16), bytes(32), is_further=True),
         lambda: lent.sign(b"message"),
+        lambda: node.member_needs(ID),
+        lambda: node.approve_channels(ID, sign, cap="0.015btc"),
         lambda: node.use_settings(bytes(32), sign),
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),
