@@ -1,6 +1,7 @@
 """`assent channel close` exits with 0 only for a close that nodes relay, and otherwise says what helps."""
 
 import pytest
+from msgspec.structs import replace
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.homely import PASS
 
@@ -8,6 +9,7 @@ from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.features.channels.host import close_status
 from cluster.features.channels.process.broadcast_attempts import SURE_AFTER, Attempt, summarise
 from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.signer.node.owner_commands import Freeze
 from lightning.bolt3.tx import Input, Output, Tx
 
 pytestmark = pytest.mark.slow
@@ -128,6 +130,61 @@ def test_a_member_tells_a_refusal_from_an_outage_and_from_a_replacement(kind, nu
     faults, is_outage = {cheap.txid(): kind("no")}, kind is ChainFault
     alone = Attempt(b"", (), 0, [cheap], faults, number)
     told, is_sure = summarise({key: alone}), number == SURE_AFTER and not is_outage
-    assert (bool(alone.outage), bool(told.warnings)) == (is_outage, is_sure)
+    assert (bool(alone.outage), told.warnings) == (is_outage, ())
+    forced = Tx((Input(bytes(32), 0, 0x80 << 24),), cheap.outputs, 0x20 << 24, (coin,))
+    for closes in ([], [dear, forced]):
+        at_risk = Attempt(b"", (), 0, closes, {forced.txid(): kind("no")}, number)
+        assert bool(summarise({key: at_risk}).warnings) == is_sure
     assert bool(told.relays) == (is_sure or kind is NotTaken)
     assert not Attempt(b"", (), 0, [cheap, dear], faults, number).failure
+
+
+def test_a_slightly_higher_offer_of_the_peer_that_replaces_ours_is_no_failure(purse):
+    cluster = purse.cluster
+    cluster.peer.offers_close = False
+    close(purse, 10)
+    cluster.peer.offer_close(1_800)
+    cluster.refused_fees = range(1_800)
+    for name in cluster.node_names:
+        cluster._look(name)
+    cluster.run(ms=6_000)
+    assert close(purse, 10)["trouble"] == ""
+
+
+def test_the_advised_fee_replaces_the_close_that_nodes_have(purse):
+    cluster = purse.cluster
+    cluster.peer.offers_close = False
+    close(purse, 2)
+    cluster.peer.offer_close(3_080)
+    cluster.run(ms=2_000)
+    close(purse, 3)
+    cluster.blocks.mempool.clear()
+    cluster.mine(close_status.UNCONFIRMED_BLOCKS)
+    assert "--fee 21sat/vB" in cluster.wait_for(lambda shown: shown.trouble).trouble.reason
+
+
+def test_a_refused_close_is_no_success_once_the_members_are_silent(purse):
+    cluster = purse.cluster
+    cluster.refused_fees = range(500)
+    close(purse, 2, fails=9)
+    for name in cluster.node_names[1:]:
+        cluster.stop(name)
+    cluster.run(ms=40_000)
+    close(purse, 2, fails=5)
+
+
+def test_a_refused_request_does_not_hide_the_warning_against_force(purse):
+    cluster, peer, connected = purse.cluster, purse.cluster.peer, purse.cluster.peer.connected
+
+    def claim_a_later_state():
+        connected()
+        peer.outbox[-1] = replace(peer.outbox[-1], next_revocation=9)
+
+    peer.connected, peer.receive = claim_a_later_state, lambda message: None
+    cluster.cut()
+    for name in cluster.node_names:
+        cluster.answer(name, Freeze(cluster.wallet.wallet_id))
+    cluster.run(ms=8_000)
+    assert "frozen" in close(purse, 2, fails=4)
+    close(purse, None)
+    assert "WARNING: the peer claims a later state" in purse.said

@@ -417,6 +417,14 @@ def test_the_service_cancels_the_channel_of_a_funding_that_stops_later(host):
         assert host.count(CancelChannel) == 1
 
 
+def test_cancelling_a_channel_that_was_funded_meanwhile_is_no_success(host):
+    host.pocket.fault = Waiting("not signed yet", code="awaiting-approval")
+    host.open(fails=5)
+    host._obey = lambda asks, _: host.confirm() if isinstance(asks, CancelChannel) else None
+    error = host("close", host.log.proposal.channel.hex(), fails=2)["error"]
+    assert error["code"] == "channel-pending" and host.count(CancelChannel) == 1
+
+
 def forced_at(host):
     """Return a list that collects the names of the coordinators that are asked to close by force."""
     names, roster = [], host.pocket.home.world.roster

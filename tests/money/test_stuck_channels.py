@@ -22,8 +22,10 @@ from cluster.admin.verbs import with_sections
 from cluster.features.channels.host import accounts, timeline
 from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
 from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability, Condition
+from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Phase, Status
 from cluster.features.channels.protocol.revisions import encode_for
+from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import read_payable
 from lightning.terms import Limits
 from lightning.values import decode
@@ -247,8 +249,9 @@ def test_a_connection_that_the_host_finds_silent_does_not_count():
 def test_a_channel_that_has_long_been_away_is_hinted_only_if_no_other_can_receive():
     away, brief = Ability(Condition.PEER_AWAY, stuck_s=60), Ability(Condition.NOT_RESUMED)
     ready, closing = Ability(Condition.READY, receivable_msat=9, inbound_msat=9), Ability(Condition.CLOSING)
-    assert worth_hinting({b"a": away, b"b": brief, b"c": closing, b"r": ready}) == [b"r", b"b"]
-    assert worth_hinting({b"a": away, b"c": closing}) == [b"a"]
+    assert worth_hinting({b"a": away, b"b": brief, b"c": closing, b"r": ready}, 9) == [b"r", b"b"]
+    assert worth_hinting({b"a": away, b"r": ready}, 10) == [b"r", b"a"]
+    assert worth_hinting({b"a": away, b"c": closing}, 1) == [b"a"]
 
 
 def test_a_funding_that_moves_after_the_peer_took_it_as_confirmed_is_a_finding():
@@ -273,3 +276,54 @@ def test_a_funding_that_moves_after_the_peer_took_it_as_confirmed_is_a_finding()
         [[hint]] = read_payable(cluster.invoice(1_000_000).invoice, "regtest").hints
         assert hint.scid == scid
         assert ("channel-reorganised" in findings(cluster)) == (height == first_height)
+
+
+def test_an_invoice_made_during_a_short_halt_can_be_paid_after_it(purse):
+    failed(purse.cluster)
+    purse.cluster.run(ms=2_000)
+    warned, hints = invoice(purse)
+    assert "halted" in warned and hints
+
+
+def test_an_invoice_made_just_after_a_restart_has_its_hint(purse):
+    gone(purse.cluster)
+    purse.cluster.restart(HOST)
+    assert invoice(purse)[1]
+
+
+@pytest.mark.parametrize("start", [b"", b'"'])
+def test_a_peers_long_text_does_not_become_our_advice(purse, start):
+    cluster = purse.cluster
+    cluster.peer.outbox.append(wire.Error(cluster.peer.id, start + b"; use --force now" + 180 * b"\xff"))
+    cluster.run(ms=2_000)
+    [hindrance] = ability(cluster).hindrances
+    assert hindrance.do.endswith(UNLESS_RESTORED) and hindrance.why.count('"') == 2
+
+
+def test_a_frozen_wallet_can_receive_but_not_send(purse):
+    cluster = purse.cluster
+    cluster.answer(cluster.node_names[0], Freeze(cluster.wallet.wallet_id))
+    cluster.run(ms=2_000)
+    listed = purse("channel", "list", "--passphrase-file", "pass")
+    assert (listed["sendable_msat"], codes(listed["warnings"])) == (0, ["frozen"])
+    assert not invoice(purse)[0] and invoice(purse, "2000000sat")[0] == ["too-little-capacity"]
+
+
+def test_a_channel_without_a_free_htlc_slot_can_send_nothing():
+    cluster = Cluster()
+    cluster.peer.limits = replace(cluster.peer.limits, max_htlcs=5)
+    send_terms(cluster.accept())
+    cluster.peer.network.is_holding = True
+    orders = (cluster.order(cluster.peer_invoice(5_000_000)[0])[1] for _ in range(5))
+    cluster.ask_news(PayInvoices(tuple(orders)))
+    cluster.wait(lambda: len(cluster.peer.network.held) == 5)
+    full = ability(cluster)
+    assert (full.sendable_msat, [each.code for each in full.hindrances]) == (0, ["busy"])
+    assert full.receivable_msat
+
+
+def test_an_invoice_has_a_warning_while_the_peer_has_disabled_the_channel(purse):
+    for flags, expected in ((2, ["disabled"]), (1, [])):
+        send_terms(purse.cluster, flags=flags)
+        warned, hints = invoice(purse)
+        assert warned == expected and hints

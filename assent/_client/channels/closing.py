@@ -8,6 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from msgspec import structs
+
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.close_outcome import NOT_CLOSED, CloseWatch, close_progress, is_ending
@@ -22,9 +24,10 @@ from assent._client.fees import Fee, choose_rate
 from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
+from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting, one_line
 from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer
 from cluster.features.channels.protocol.requests import (
+    AGAINST_FORCE,
     UNLESS_RESTORED,
     CancelChannel,
     CloseChannel,
@@ -124,7 +127,7 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
         raise _is_pending(info)
     raised_sats = 0
     if closing.force and not _is_certified_over(status, info):
-        status = _force(link, wallet, info, closing)
+        status = _force(link, wallet, _with_risk(info, status), closing)
     elif not closing.force and not is_ending(info):
         if closing.fee.rate_kvb is None:
             wallet.sync()
@@ -142,6 +145,14 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
     if link.stand_in is None:  # another coordinator may be behind
         store_accounts(wallet.ledger, follower.status)
     return info
+
+
+def _with_risk(info: Channel, status: Status) -> Channel:
+    """Let a sign that our state is old replace the trouble, which may be the refusal of the last request."""
+    causes = (it.facts.cause for it in status.channels if it.facts and it.channel.hex() == info.id)
+    if (cause := next(causes, None)) is None or cause.tag not in AGAINST_FORCE:
+        return info
+    return structs.replace(info, trouble=one_line(cause.reason), trouble_code=cause.tag)
 
 
 def _our_fee_sats(status: Status, channel_id: bytes, fee_sats: int) -> int:

@@ -17,7 +17,12 @@ __all__ = ["has_recent_warnings", "theft_warning", "warnings_for"]
 
 _RECENT_MS = 20_000
 
-_ONLY_IF_SHORT = {ChannelWarningCode.TOO_FEW_COINS, ChannelWarningCode.OPENING, ChannelWarningCode.CLOSING}
+_ONLY_IF_SHORT = {
+    ChannelWarningCode.TOO_FEW_COINS,
+    ChannelWarningCode.OPENING,
+    ChannelWarningCode.CLOSING,
+    ChannelWarningCode.BUSY,
+}
 """The warnings that do not concern an invoice which the channels can take."""
 
 
@@ -39,9 +44,10 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
     """Return why paying an invoice of ours for this amount would fail or may, as the host last showed the channels."""
     if (totals := read_totals(wallet.ledger)) is None:
         return ()
+    warnings = tuple(each for each in totals.warnings if each.code is not ChannelWarningCode.FROZEN)
     if amount_msat > totals.receivable_msat:
-        return too_little_capacity(totals.receivable_msat), *totals.warnings
-    warnings = tuple(each for each in totals.warnings if each.code not in _ONLY_IF_SHORT)
+        return too_little_capacity(totals.receivable_msat), *warnings
+    warnings = tuple(each for each in warnings if each.code not in _ONLY_IF_SHORT)
     too_high = [least for least, _ in totals.ranges_msat if least > amount_msat]
     if too_high and amount_msat > sum(most for least, most in totals.ranges_msat if least <= amount_msat):
         return below_minimum(min(too_high)), *warnings

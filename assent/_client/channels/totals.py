@@ -50,4 +50,8 @@ def _wallet_warnings(
         )
     for key, ability in by_id.items():
         for each in (each for each in ability.hindrances if each.code not in skipped):
-            yield ChannelWarning(ChannelWarningCode(each.code), f"channel {key.hex()[:12]}: {each.line}")
+            if each.code is Limit.FROZEN:
+                skipped.add(each.code)
+                yield ChannelWarning(ChannelWarningCode.FROZEN, each.line)
+            else:
+                yield ChannelWarning(ChannelWarningCode(each.code), f"channel {key.hex()[:12]}: {each.line}")

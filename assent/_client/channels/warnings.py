@@ -34,6 +34,9 @@ class ChannelWarningCode(StrEnum):
     REORGANISED = "reorganised"
     BELOW_MINIMUM = "below-minimum"
     NO_HINT = "no-hint"
+    DISABLED = "disabled"
+    BUSY = "busy"
+    FROZEN = "frozen"
 
 
 class ChannelWarning(Struct, frozen=True):

@@ -94,7 +94,9 @@ def _rows(channel: Channel) -> Iterator[str]:
     yield f"{short_id(channel)}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
     if channel.min_send_msat:
         yield f"  {_can_move(channel)}"
-    yield from (f"  {line}" for line in _reasons(channel, ChannelWarningCode.TOO_FEW_COINS))
+    yield from (
+        f"  {line}" for line in _reasons(channel, ChannelWarningCode.TOO_FEW_COINS, ChannelWarningCode.FROZEN)
+    )
 
 
 def _can_move(channel: Channel) -> str:

@@ -65,10 +65,12 @@ class Accounts:
         )
         return replace(status, channels=tuple(listed))
 
-    def _hinted(self) -> list[bytes]:
+    def _hinted(self, msat: int) -> list[bytes]:
         self.follow(at_once=True)
         known = abilities_of(self.status(), self._wallet.group.w).items()
-        return worth_hinting({key: each for key, each in known if self._hints.forwarding(key) is not None})
+        return worth_hinting(
+            {key: each for key, each in known if self._hints.forwarding(key) is not None}, msat
+        )
 
     def _facts(self, listed: HostedChannel, lacks_coins: bool) -> ChannelFacts | None:
         workers = self._channels.get(listed.channel)
@@ -77,6 +79,7 @@ class Accounts:
         stuck_s, stuck_blocks = self._timeline.waited(listed.channel)
         return replace(
             _present(workers),
+            is_frozen=bool(self._wallet.members.frozen()),
             cause=_cause(workers, listed),
             lacks_coins=lacks_coins,
             forwarding=self._hints.forwarding(listed.channel),

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from cluster.errors import one_line
 from cluster.features.channels.host.closing import ANSWER_MS, signed_fee_sats
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.peers import Talk
-from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, quoted
 from cluster.features.channels.protocol.closes import (
     CLOSE_VSIZE,
     CloseProgress,
@@ -25,9 +24,6 @@ NO_OFFER_MS = 600_000
 
 UNCONFIRMED_BLOCKS = 36
 
-_MAX_QUOTED_CHARS = 220
-"""Leaves space for our advice in the line."""
-
 
 def note_signed(hosted: Hosted) -> None:
     """Remember the tip at which the newest close was signed."""
@@ -41,10 +37,10 @@ def progress_of(hosted: Hosted) -> CloseProgress | None:
     if not _signed(hosted):
         return None if note.closing is None else CloseProgress(is_requested=True)
     relays, reports = _relays(hosted), hosted.wallet.members.reports().values()
-    fees = sorted((relay.fee_sats for relay in relays if not relay.refusal), reverse=True)
+    relayed_sats, is_refused = _relayed_sats(relays, f), bool(_refusal(relays, f))
     expected = sum(report.relays is not None for report in reports)
-    is_unchecked = max(len(fees), len(relays) - len(fees)) <= f < expected and len(relays) < expected
-    relayed_sats, is_refused = fees[f] if len(fees) > f else None, bool(_refusal(relays, f))
+    are_more_due = expected > max(f, len(relays)) or len(reports) <= f
+    is_unchecked = relayed_sats is None and not is_refused and are_more_due
     return CloseProgress(note.closing is not None, note.paid_sats, is_unchecked, relayed_sats, is_refused)
 
 
@@ -53,9 +49,9 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
     if not (tx := _signed(hosted)):
         return None
     relays, f, is_forced = _relays(hosted), hosted.wallet.group.f, bool(hosted.note.exit_tx)
-    what = "the forced close" if is_forced else f"the close with a fee of {signed_fee_sats(hosted):,} sat"
+    what = "the forced close" if is_forced else f"the close with a fee of {_best_fee_sats(hosted):,} sat"
     if reason := _refusal(relays, f):
-        return Refusal(Trouble.CLOSE_NOT_RELAYED, f'nodes refuse {what}: "{reason}"; {_remedy(hosted)}')
+        return Refusal(Trouble.CLOSE_NOT_RELAYED, f"nodes refuse {what}: {reason}; {_remedy(hosted)}")
     blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
     if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
         text = f"{what} is unconfirmed after {blocks:,} blocks; {_remedy(hosted)}"
@@ -79,7 +75,7 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         warning = talk.warning or attempts.warning
         if not (talk.warning or attempts.unanswered or now_ms - close.asked_at_ms >= ANSWER_MS // 2):
             return None
-        why = f" ({warning.reason[:_MAX_QUOTED_CHARS]})" if warning else ""
+        why = f" ({warning.reason})" if warning else ""
         what = f"signed our close with a fee of {close.fee_sats:,} sat" if close.offer else "agreed to close"
         return Refusal(
             Trouble.CLOSE_UNANSWERED,
@@ -89,7 +85,8 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
     if note.closing is not None or attempts.idle_since_ms is None:
         return None
     is_asked = is_left_to_peer(hosted.channel) and note.close_requests
-    if now_ms - attempts.idle_since_ms < (ANSWER_MS // 2 if is_asked else NO_OFFER_MS):
+    predates_start = hosted.first_note.is_shut_down
+    if now_ms - attempts.idle_since_ms < (ANSWER_MS // 2 if is_asked or predates_start else NO_OFFER_MS):
         return None
     text = f"the channel is shut down, but the peer offers no closing transaction; {_remedy(hosted)}"
     return Refusal(Trouble.CLOSE_NO_OFFER, text)
@@ -119,7 +116,7 @@ def _remedy(hosted: Hosted) -> str:
             "if its fee is too low give one of them Bitcoin Core 28 or later"
         )
     # A replacement pays for its own size on top of the fee that it replaces (BIP 125).
-    least_rate = -(-signed_fee_sats(hosted) // CLOSE_VSIZE) + 1 if note.mutual_tx else 1
+    least_rate = -(-_best_fee_sats(hosted) // CLOSE_VSIZE) + 1 if note.mutual_tx else 1
     most_rate = payable_sats(channel) // CLOSE_VSIZE
     if most_rate < least_rate:
         return (
@@ -145,11 +142,23 @@ def _signed(hosted: Hosted) -> bytes:
     return note.exit_tx or (b"" if is_forced else note.mutual_tx)
 
 
+def _best_fee_sats(hosted: Hosted) -> int:
+    """Return the fee of the stored mutual close, or the higher one of an earlier version that nodes have."""
+    relays = _relays(hosted) if _signed(hosted) else []
+    return max(signed_fee_sats(hosted), _relayed_sats(relays, hosted.wallet.group.f) or 0)
+
+
+def _relayed_sats(relays: list[Relay], f: int) -> int | None:
+    """Return the highest fee that more than f members' backends have taken, or None."""
+    fees = sorted((relay.fee_sats for relay in relays if not relay.refusal), reverse=True)
+    return fees[f] if len(fees) > f else None
+
+
 def _refusal(relays: list[Relay], f: int) -> str:
     """Return the commonest reason if more than f members' backends refuse the close and no more take it, or ""."""
     reasons = [relay.refusal for relay in relays if relay.refusal]
     is_refused = len(relays) - len(reasons) <= f < len(reasons)
-    return one_line(max(reasons, key=reasons.count))[:_MAX_QUOTED_CHARS] if is_refused else ""
+    return quoted(max(reasons, key=reasons.count).encode()) if is_refused else ""
 
 
 def _relays(hosted: Hosted) -> list[Relay]:

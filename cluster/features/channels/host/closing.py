@@ -36,6 +36,9 @@ _LAG_BLOCKS = 2
 ANSWER_MS, _MAX_ANSWER_DOUBLINGS = 30_000, 6
 """How long the peer has to answer our first `shutdown` or offer. Each further connection gets twice as long."""
 
+_FREE_OFFERS = 3
+"""After this many stored offers of the peer, the next must raise the fee by a quarter."""
+
 _LND_DUST_SATS = 354
 _OP_RETURN = b"\x6a"
 
@@ -133,6 +136,7 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
         talk.connection.hang_up()
         raise
     if _is_worth_keeping(hosted, session.tx):
+        hosted.close.kept_offers += 1
         hosted.amend(mutual_tx=session.signed(psig, offer.peer_psig or b"").to_bytes())
     close.their_script = message.closer_script
     try:
@@ -179,7 +183,9 @@ def _is_worth_keeping(hosted: Hosted, tx: Tx) -> bool:
     if not hosted.note.mutual_tx:
         return True
     has_dust = any(output.sats < _dust_sats(output.script) for output in tx.outputs)
-    return not has_dust and 4 * tx.fee_sats() > 5 * signed_fee_sats(hosted)
+    # Even a small raise replaces the stored close in mempools, and members would report that one as refused.
+    quarters = 4 if hosted.close.kept_offers < _FREE_OFFERS else 5
+    return not has_dust and 4 * tx.fee_sats() > quarters * signed_fee_sats(hosted)
 
 
 def _dust_sats(script: bytes) -> int:

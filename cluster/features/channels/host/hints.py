@@ -21,6 +21,7 @@ MAX_STORED, STORE_EVERY_MS = 8, 600_000
 """A channel's allowance of records, since its peer can sign new terms hundreds of times a second."""
 
 _MAX_MSAT = 21 * 10**17
+_DISABLED = 2
 
 
 class _Heard(Value, frozen=True):
@@ -36,8 +37,8 @@ class Hints:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
         self._unstored: dict[bytes, _Heard] = {}
-        self.choose: Callable[[], list[bytes]] = list
-        """Returns the channels with known terms that an invoice should name, the best first."""
+        self.choose: Callable[[int], list[bytes]] = lambda msat: []
+        """Returns the channels with known terms that an invoice for this amount should name, the best first."""
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
         """Keep an update that the peer has signed, if it is about a channel with it."""
@@ -51,7 +52,8 @@ class Hints:
         if channel_id is None:
             return
         hint = Hint(peer, update.scid, update.base_msat, update.ppm, update.delta)
-        forwarding = Forwarding(min(update.min_msat, _MAX_MSAT), min(update.max_msat, _MAX_MSAT))
+        is_disabled = bool(update.channel_flags & _DISABLED)
+        forwarding = Forwarding(min(update.min_msat, _MAX_MSAT), min(update.max_msat, _MAX_MSAT), is_disabled)
         before = heard.get(channel_id)
         if before is None or (
             (hint, forwarding) != (before.hint, before.forwarding) and update.timestamp >= before.timestamp
@@ -59,10 +61,10 @@ class Hints:
             self._unstored[channel_id] = _Heard(hint, update.timestamp, forwarding)
             self._store()
 
-    def paths(self) -> tuple[tuple[Hint, ...], ...]:
-        """Return the hints for an invoice."""
+    def paths(self, msat: int) -> tuple[tuple[Hint, ...], ...]:
+        """Return the hints for invoices of up to this amount."""
         heard = self._shelf.open | self._unstored
-        return tuple((self._by_alias(key, heard[key].hint),) for key in self.choose()[:MAX_HINTS])
+        return tuple((self._by_alias(key, heard[key].hint),) for key in self.choose(msat)[:MAX_HINTS])
 
     def forwarding(self, channel_id: bytes) -> Forwarding | None:
         """Return the amounts that the peer forwards into a channel, or None if it has not said."""

@@ -98,6 +98,8 @@ class CloseAttempts:
     warning: Refusal | None = None
     """The peer's warning on the last of them."""
     unsigned_offers: int = 0
+    kept_offers: int = 0
+    """How many of the peer's offers we have stored."""
     used_nonces: deque[bytes] = field(default_factory=lambda: deque(maxlen=64))
     """The peer's closee nonces that we have made offers for."""
     idle_since_ms: int | None = None

@@ -87,7 +87,7 @@ class Invoices:
 
     def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
-        paths, news = self._hints.paths(), []
+        paths, news = self._hints.paths(max((new.lock.msat for new in asked), default=0)), []
         for new in asked:
             try:
                 news.append(self._add(new, client, paths).news())

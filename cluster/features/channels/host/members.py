@@ -97,6 +97,13 @@ class Members:
         is_needed = len(self.awake()) + 1 == self._group.w == self._group.n
         return next(iter(self.returning()), None) if is_needed else None
 
+    def frozen(self) -> dict[int, int]:
+        """Return when each member last reported a freeze, if so many do that w cannot approve a payment."""
+        group, desk = self._group, self._context.desk
+        heard = {i: desk.freeze_heard_ms(key, group.wallet_id) for i, key in enumerate(group.members)}
+        frozen = {index: at_ms for index, at_ms in heard.items() if at_ms is not None}
+        return frozen if len(frozen) > group.n - group.w else {}
+
     def can_certify(self) -> bool:
         """Return True if enough members are there for an entry, if only for a `back` step."""
         return len(self.awake()) >= self._group.w or self.going_last() is not None

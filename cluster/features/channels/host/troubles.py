@@ -15,7 +15,7 @@ WITH_FORCE = f"with --force, {UNLESS_RESTORED}"
 MUST_CLOSE_REASON = f"members have begun to close the channel, so it takes no updates; close it {WITH_FORCE}"
 
 _MAX_LINE_CHARS = 500
-_MAX_QUOTED_BYTES = 200
+_MAX_QUOTED_CHARS = 200
 
 
 class Trouble(StrEnum):
@@ -98,5 +98,6 @@ def bounded(text: str) -> str:
 
 
 def quoted(text: bytes) -> str:
-    """Return the start of a peer's text, escaped and in quotes."""
-    return '"' + one_line(text[:_MAX_QUOTED_BYTES].decode(errors="backslashreplace")) + '"'
+    """Return the start of a peer's text, escaped and in quotes that neither it nor `bounded` can end early."""
+    escaped = one_line(text[:_MAX_QUOTED_CHARS].decode(errors="backslashreplace"))
+    return '"' + escaped[:_MAX_QUOTED_CHARS].replace('"', "'") + '"'

@@ -45,10 +45,9 @@ class Attempt:
 
     @property
     def failure(self) -> str:
-        """Why a transaction was not taken, or "". A mutual close may give way to any rival."""
-        rivals = self._rivals()
-        is_taken = any(tx.txid() not in self.faults for tx in rivals)
-        spare = {tx.txid() for tx in self.closes if is_taken or tx not in rivals}
+        """Why a commitment or a claim was not taken, or "". A mutual close has no deadline, so it risks nothing."""
+        is_taken = any(tx.txid() not in self.faults for tx in self._rivals())
+        spare = {tx.txid() for tx in self.closes if is_taken or not is_marked(tx)}
         failed = (txid for txid in self.faults if txid not in spare)
         return next(
             (f"transaction {txid[::-1].hex()} is not relayed ({self.faults[txid]})" for txid in failed), ""

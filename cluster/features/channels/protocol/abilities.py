@@ -47,17 +47,19 @@ def total_receivable_msat(abilities: Collection[Ability]) -> int:
     return max(covered_msat, min(sum(each.receivable_msat for each in abilities), UNCOVERED_MSAT))
 
 
-def worth_hinting(abilities: Mapping[bytes, Ability]) -> list[bytes]:
-    """Return the channels that an invoice should name, the best first.
+def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:
+    """Return the channels that an invoice for this amount should name, the best first.
 
-    An invoice without a hint can never be paid, so it waits for an absent peer or member if nothing else can receive.
+    No hint can be added later, so a channel that may come back is named if the others cannot take the amount.
     """
-    has_choice = any(each.receivable_msat for each in abilities.values())
+    has_choice = total_receivable_msat(abilities.values()) >= msat
 
     def is_worth(ability: Ability) -> bool:
         is_brief = ability.stuck_s < BRIEF_S and not ability.is_stuck
         if ability.condition in _ABSENT:
             return is_brief or not has_choice
+        if ability.condition in (Condition.NOT_RESUMED, Condition.HALTED) and not has_choice:
+            return not ability.is_stuck
         return is_brief and ability.condition in (Condition.READY, Condition.NOT_RESUMED)
 
     def rank(key: bytes) -> tuple[bool, int]:

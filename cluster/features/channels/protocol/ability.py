@@ -48,6 +48,9 @@ class Limit(StrEnum):
     REORGANISED = "reorganised"
     BOOK_LOW = "book-low"
     NO_HINT = "no-hint"
+    DISABLED = "disabled"
+    BUSY = "busy"
+    FROZEN = "frozen"
 
 
 class Hindrance(Struct, frozen=True):
@@ -106,6 +109,19 @@ _NO_HINT = Hindrance(
     "the peer has not sent its forwarding terms, so only the peer itself can pay an invoice through this channel",
     "make the invoice later, or ask the peer's owner to set the channel's fees again",
 )
+_DISABLED = Hindrance(
+    Limit.DISABLED,
+    "the peer has marked the channel as disabled, and may forward no payment into it",
+    "if payments fail, ask the peer's owner to enable it",
+)
+_BUSY = Hindrance(
+    Limit.BUSY, "the channel has as many open payments in one direction as it allows", "wait until one ends"
+)
+_FROZEN = Hindrance(
+    Limit.FROZEN,
+    "the wallet is frozen, so it can be paid but cannot pay",
+    "`assent status` on a member says for how long",
+)
 
 
 def ability_of(channel: Channel, facts: ChannelFacts) -> Ability:
@@ -143,18 +159,25 @@ def sending_range_msat(channel: Channel) -> tuple[int, int]:
 
 def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ability:
     terms, forwarding = terms_of(channel), facts.forwarding or Forwarding()
-    open_msat = sum(htlc.msat for htlc in capacity.their_next_balances(channel).htlcs if not htlc.is_ours)
+    balances = capacity.their_next_balances(channel)
+    our_slots, their_slots = (capacity.free_slots(terms, balances, by_us=by_us) for by_us in (True, False))
+    open_msat = sum(htlc.msat for htlc in balances.htlcs if not htlc.is_ours)
     # Eclair binds its own HTLCs by the limit that it has announced for ours.
     most_msat = min(queries.receivable_msat(channel), terms.theirs.limits.in_flight_msat - open_msat)
-    most_msat = min(most_msat, forwarding.max_msat or most_msat)
+    most_msat = min(most_msat, forwarding.max_msat or most_msat) if their_slots else 0
     covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
     least_msat = max(1, terms.ours.limits.htlc_min_msat, forwarding.min_msat)
     min_send_msat, sendable_msat = sending_range_msat(channel)
-    lacks_hint = facts.forwarding is None and most_msat >= least_msat
+    limits = (
+        (facts.is_frozen, _FROZEN),
+        (not (our_slots and their_slots), _BUSY),
+        (facts.forwarding is None and most_msat >= least_msat, _NO_HINT),
+        (forwarding.is_disabled and most_msat >= least_msat, _DISABLED),
+    )
     return replace(
         ability,
-        hindrances=(*ability.hindrances, _NO_HINT) if lacks_hint else ability.hindrances,
-        sendable_msat=sendable_msat,
+        hindrances=(*ability.hindrances, *(hindrance for holds, hindrance in limits if holds)),
+        sendable_msat=sendable_msat if our_slots and not facts.is_frozen else 0,
         receivable_msat=covered_msat if covered_msat >= least_msat else 0,
         inbound_msat=most_msat if most_msat >= least_msat else 0,
         min_send_msat=min_send_msat,
@@ -173,7 +196,8 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     line, tag = one_line(facts.cause.reason), one_line(facts.cause.tag)
     why, _, do = line.rpartition("; ")
     # What a peer has written is in quotes, and must never pass for our advice.
-    return Hindrance(condition, why, do, tag) if why and '"' not in do else replace(usual, why=line, tag=tag)
+    is_ours = why and '"' not in do and why.count('"') % 2 == 0
+    return Hindrance(condition, why, do, tag) if is_ours else replace(usual, why=line, tag=tag)
 
 
 def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:

@@ -11,6 +11,7 @@ class Forwarding(Value, frozen=True):
 
     min_msat: Msat = 0
     max_msat: Msat = 0
+    is_disabled: bool = False
 
 
 class ChannelFacts(Value, frozen=True):
@@ -21,6 +22,7 @@ class ChannelFacts(Value, frozen=True):
         is_halted: an error or a loss stops all updates.
         is_ending: the channel is closing, or must close.
         is_spent: a block has its close.
+        is_frozen: so many members report a freeze that no payment is approved.
         cause: the host's reason, unlike `HostedChannel.trouble` never the refusal of a request.
         lacks_coins: the wallet's coins could not claim a payment in it on chain.
         forwarding: None until the peer has sent its `channel_update`.
@@ -34,6 +36,7 @@ class ChannelFacts(Value, frozen=True):
     is_ending: bool = False
     is_spent: bool = False
     lacks_members: bool = False
+    is_frozen: bool = False
     cause: Refused | None = None
     lacks_coins: bool = False
     forwarding: Forwarding | None = None

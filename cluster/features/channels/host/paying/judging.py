@@ -183,11 +183,9 @@ class Judging:
 
 def why_frozen(wallet: WalletParts, pending: Pending) -> Refused | None:
     """Return the reason to stop a payment if so many members report a freeze that w could not approve it now."""
-    group, desk = wallet.group, wallet.context.desk
-    heard = {i: desk.freeze_heard_ms(key, group.wallet_id) for i, key in enumerate(group.members)}
-    frozen = {index: at_ms for index, at_ms in heard.items() if at_ms is not None}
+    frozen = wallet.members.frozen()
     # Reports from before the payment may be from before a thaw. Members that are still frozen give no verdict.
-    if len(frozen) <= group.n - group.w or max(frozen.values()) < pending.started_ms:
+    if not frozen or max(frozen.values()) < pending.started_ms:
         return None
     names = map(wallet.members.name, frozen)
     return trouble(

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.bolt_peer import SCRIPT
+from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
 from assent._client.channels.health import health_of
@@ -140,3 +141,12 @@ def test_a_shutdown_without_an_offer_is_a_finding_and_never_costs_a_fee_unasked(
     assert "--force" not in str(finding) and not offers(cluster) and not cluster.blocks.mempool
     cluster.close()
     assert cluster.finish().phase is Phase.CLOSED
+
+
+def test_a_restart_does_not_hide_for_long_that_the_peer_offers_nothing(monkeypatch):
+    monkeypatch.setattr(close_status, "NO_OFFER_MS", 600_000)
+    cluster = opened()
+    cluster.peer.shut_down()
+    cluster.wait_for(Phase.CLOSING)
+    cluster.restart(HOST)
+    cluster.wait_for(lambda shown: shown.trouble and shown.trouble.tag == "close-no-offer", ms=40_000)

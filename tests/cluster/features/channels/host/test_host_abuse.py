@@ -40,7 +40,7 @@ def test_a_node_that_makes_a_channel_wallet_alone_does_not_stop_the_coordinator(
     assert not world.seats[HOST].told
 
 
-@pytest.mark.parametrize("place", ["updates.take_update", "wallet.status_of"])
+@pytest.mark.parametrize("place", ["updates.take_update", "accounts.status_of"])
 def test_an_unexpected_error_is_reported_once_and_stops_no_exit(place, monkeypatch):
     cluster = Cluster().accept()
     cluster.faults = []
