@@ -61,6 +61,11 @@ _OWNER_COMMANDS = {
     "unreachable": "`assent run` (if it is air-gapped, run `assent offline export --to {node}` here)",
 }
 
+_FOR_CHANNELS = {
+    "asked": " with --setup, and give it a chain backend if it has none",
+    "copy-awaited": ", unless `assent approve` is waiting there",
+}
+
 
 class KeygenProgressed(Event, frozen=True):
     """Event: a node has advanced to another step of creating a wallet.
@@ -201,8 +206,8 @@ def make_wallet(
             for identity, node in view.nodes.items():
                 name = roster.name_of(identity)
                 commands = _OWNER_COMMANDS.get(node.reach, "") if manual else ""
-                if commands and node.reach == "copy-awaited" and is_channel_wallet(charter):
-                    commands += ", unless `assent approve` is waiting there"
+                if commands and is_channel_wallet(charter):
+                    commands += _FOR_CHANNELS.get(node.reach, "")
                 commands = commands.format(charter=charter_id.hex()[:16], wallet=charter.name, node=name)
                 event = KeygenProgressed(name, node.reach, commands)
                 if states.get(identity) != event:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent.node import Node, Signer
-from cluster.errors import StateError, UsageError
+from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config
 from cluster.process.config_edit import store_chain, store_member_listen
@@ -22,10 +22,14 @@ def save_settings(datadir: DataDir, config: Config) -> None:
 
 
 def use_settings(node: Node, config: Config, signer: Signer) -> None:
-    """Save the settings, and return once the node runs with them. If it cannot, they stay saved for its next start."""
+    """Save the settings, and return once the node runs with them. They stay saved if a restart would help."""
+    earlier = read_config(node.datadir)
     save_settings(node.datadir, config)
     try:
         node.use_settings(settings_digest(config), signer)
+    except ConfigError:
+        save_settings(node.datadir, earlier)
+        raise
     except UsageError as error:
         if error.code != "unknown-verb":
             raise

@@ -82,6 +82,7 @@ def approve(
     accept_unreviewed: bool,
     gatherer: str,
     out: Path | None,
+    setup: bool,
     **member: str,
 ) -> None:
     """Approve a payment, a payee, a wallet, or a change of policy or members.
@@ -89,8 +90,8 @@ def approve(
     ID is at least the first 8 hex digits of an id from `assent pending`. For a payment it may also be its txid, its
     payment id or its key. Only the first device knows the last two, so elsewhere they need your confirmation.
 
-    For a channel wallet it asks what this member still needs, waits for the other owners, and verifies a backup. With
-    --yes or a passphrase option, it does only what the options say.
+    For a channel wallet, --setup asks what this member still needs, waits for the other owners, and verifies a
+    backup. A script gives the answers as options instead.
 
     \b
     Examples:
@@ -109,7 +110,7 @@ def approve(
             payee_files,
             gatherer,
             out,
-            MemberOptions(**member),
+            MemberOptions(setup, **member),
         ),
     )
 

@@ -2,31 +2,47 @@
 
 from __future__ import annotations
 
-import sys
+import click
 
 from assent._device.node_settings import save_settings, use_settings
 from assent.cli.call import Call
 from assent.cli.owner import owner_signer
+from assent.events import Level
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
+from cluster.process.config import Config, read_config
 
-__all__ = ["apply_settings"]
+__all__ = ["apply_settings", "now_option"]
+
+now_option = click.option(
+    "--now", is_flag=True, help="Ask for the passphrase, and make the running node use the setting at once."
+)
 
 
-def apply_settings(call: Call, datadir: DataDir, config: Config) -> bool:
+def apply_settings(call: Call, datadir: DataDir, config: Config, *, now: bool) -> bool:
     """Save a node's settings. Return True if it runs with them now, which takes the passphrase."""
     node = Node(datadir)
     is_running = node.is_running()
-    if is_running and (sys.stdin.isatty() or not call.passphrase.asks):
+    if is_running:
+        _warn_of_removal(call, node, config)
+    if is_running and (now or not call.passphrase.asks):
         use_settings(node, config, owner_signer(call, node))
         call.output.talk(f"  saved in {datadir.config_file}, and the node uses it now")
         return True
     save_settings(datadir, config)
     call.output.talk(f"  saved in {datadir.config_file}")
     call.output.talk(
-        "  to apply it, repeat this with --passphrase-file, or restart the node: `assent stop`, then `assent run`"
+        "  to apply it, repeat this with --now, or restart the node: `assent stop`, then `assent run`"
         if is_running
         else "  the node will use it when it starts"
     )
     return False
+
+
+def _warn_of_removal(call: Call, node: Node, config: Config) -> None:
+    if read_config(node.datadir).chain and not config.chain and node.status().channels:
+        call.output.talk(
+            "  warning: this node is a member of a channel wallet; without a chain backend or oracles it cannot watch "
+            "the channels itself, and their coins can be lost",
+            Level.WARNING,
+        )

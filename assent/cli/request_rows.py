@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from assent._client.signing.events import awaited_line, carry_advice, lacking_view, still_text
 from assent.cli.output import foreign
@@ -70,21 +70,31 @@ def _balance_rows(request: RequestShown) -> list[str]:
     return [row]
 
 
-def spend_rows(lines: Sequence[str], payments: Sequence[Payment], says: RequesterSays) -> list[str]:
+def spend_rows(
+    lines: Sequence[str],
+    payments: Sequence[Payment],
+    says: RequesterSays,
+    own_wallets: Mapping[str, str] | None = None,
+) -> list[str]:
     """Return the `lines` that describe a transaction, with each payee's name below its address, and the note."""
-    names = iter(payment.unverified_name for payment in payments)
+    payees = iter(payments)
     rows = []
     for line in lines:
         rows.append(f"  {one_line(line)}")
-        if _PAYS.match(line) and (name := next(names, None)):
-            rows.append(f"    {_claim('payee', name)}")
+        if _PAYS.match(line) and (payee := next(payees, None)):
+            if wallet := (own_wallets or {}).get(payee.to):
+                rows.append(
+                    f"    this node has verified that the address belongs to its wallet {one_line(wallet)}"
+                )
+            elif payee.unverified_name:
+                rows.append(f"    {_claim('payee', payee.unverified_name)}")
     return [*rows, *_note_rows(says)]
 
 
 def spend_rows_of(request: RequestShown) -> list[str]:
     """Return `spend_rows` for a node's description of a request. An older node gives the note as one text."""
     says = request.requester_says or RequesterSays(request.note or "", "", 0)
-    return spend_rows(request.lines, request.payments or (), says)
+    return spend_rows(request.lines, request.payments or (), says, request.own_wallets)
 
 
 def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:

@@ -28,9 +28,11 @@ class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
 class MemberNeeds(Struct, frozen=True):
     """`dealers` are those that the owner may name, and `terms_fault` says why the owner may set no terms, or is ""."""
 
+    has_backend: bool
     has_oracles: bool
     dealers: list[str]
     terms_fault: str
+    is_given_up: bool
 
 
 class GetMemberNeeds(Request[MemberNeeds], frozen=True, tag="member-needs"):

@@ -141,6 +141,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     channel_payment: InvoiceOrdered | None = None
     payment_progress: str | None = None  # of a channel payment: `sending`, `paid` or `failed`
     may_cancel: bool = False  # all devices have one owner, and this is no rescue
+    own_wallets: dict[str, str] | None = None  # by address, the channel wallets of this node that it pays
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.admin.app_views import channel_payment_of, invoices_of
+from cluster.admin.app_views import channel_payment_of, invoices_of, payments_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.once_dated import demands_once_dated
 from cluster.admin.one_owner import has_one_owner
@@ -20,14 +20,16 @@ from cluster.admin.request_details import (
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.wallets.channel_wallet import is_channel_member
 from cluster.signer.judge.judgement import NO_REPLIES, Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import Ticket, TicketTrace
 from policy.judging.rescuing import is_rescue
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Unusual, describe
+from taproot import Spend
 
-__all__ = ["ended_request", "request_shown"]
+__all__ = ["ended_request", "own_channel_wallets", "request_shown"]
 
 
 def request_shown(
@@ -70,6 +72,7 @@ def request_shown(
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
         may_cancel=_may_cancel(node, ticket),
+        own_wallets=own_channel_wallets(node, subject.spend) or None,
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)
     if now is not None and node.policies.own.is_phone and node.clocks.lacks_one_voucher(now):
@@ -77,6 +80,24 @@ def request_shown(
     shown = replace(shown, **unusual.facts(), **grounds)
     awaited = [entry.name for entry in node.roster.nodes if entry.role in (shown.awaited_roles or ())]
     return replace(shown, awaited_nodes=awaited or None)
+
+
+def own_channel_wallets(node: Node, spend: Spend) -> dict[str, str]:
+    """Return the paid addresses that this node derives from a channel wallet of its own, with that wallet's name.
+
+    A wallet with a suspended or removed member is left out, since a thief may want it paid.
+    """
+    present = {entry.identity for entry in node.roster.nodes}.difference(node.judge.suspensions.keys)
+    return {
+        payment.to: wallet.charter.name
+        for wallet in node.keygen.wallets.values()
+        if wallet.may_receive and is_channel_member(wallet.charter, node.me)
+        if all(member.identity in present for member in wallet.charter.members)
+        for payment, output in zip(payments_of(spend), spend.outputs_to_others, strict=True)
+        if wallet.public.find(
+            output.script_pubkey, next_receive=wallet.next_receive, next_change=wallet.next_change
+        )
+    }
 
 
 def _present(node: Node, judge: Judge, ticket: Ticket, now: Now | None) -> Present:

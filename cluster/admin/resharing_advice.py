@@ -38,8 +38,8 @@ _HOLDS = {
         "them first (`assent channel close`), empty the wallet, and make another with `assent channel setup`"
     ),
     "unfit": (
-        "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend "
-        "or oracles; there, run `assent chain use URL --node` if it has neither, and otherwise see `assent doctor`"
+        "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend; "
+        "there, run `assent chain use URL --node` with --now if it has none, and otherwise see `assent doctor`"
     ),
     "locked": "unlock {node}, so that it can do its part",
 }

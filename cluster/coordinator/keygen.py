@@ -109,6 +109,9 @@ class KeygenHandler:
             or message.header.wallet_id != keygen.charter.wallet_id
         ):
             raise BadMessage("keygen-consent", "the consent is for another charter")
+        if keygen.stage == Stage.FAILED:  # the node may have been off, and its owner would keep waiting
+            self._replies.send(Kind.KEYGEN_FAULT, sender, KeygenFault(keygen.code, ()), keygen, turn)
+            return
         old = keygen.consents.get(sender)
         keygen.consents[sender] = message.signed
         keygen.declined.pop(sender, None)

@@ -93,7 +93,7 @@ def set_up(reader, btcd):
         reader.agrees(name, at, "waiting for the other|is ready")
     for at in reader.terminals:
         assert at.end() == 0, at.screen
-    assert "warning" not in client.screen
+    assert "warning" not in client.screen and "give it a chain backend" in client.screen
 
 
 def open_channel(reader, btcd, lnd):
@@ -104,6 +104,7 @@ def open_channel(reader, btcd, lnd):
     for name in NAMES[: reader.node("home").wallets()[0].t]:
         eventually(reader.node(name).pending, "the payment did not arrive")
         reader.runs(name, approve, r"approved \w{64}", ID=subject)
+        assert "belongs to its wallet channels" in reader.terminals[-1].screen
     for blocks in (1, 6):
         eventually(lambda: not client._read(0.1) or btcd("getrawmempool"), lambda: client.screen)
         btcd.mine(blocks)
@@ -134,8 +135,10 @@ def test_the_page_leads_to_paying_and_being_paid_in_twelve_commands(reader, btcd
 
 def test_members_of_an_open_channel_change_their_settings_while_they_run(reader, btcd, lnd):
     processes, port = reader.processes(), free_port()
-    reader.runs("office", f"channel listen 127.0.0.1:{port}", "uses it now")
-    reader.runs("cloud", f"chain use {btcd.where.replace('127.0.0.1', 'localhost')} --node", "uses it now")
+    reader.runs("office", f"channel listen 127.0.0.1:{port} --now", "uses it now")
+    reader.runs(
+        "cloud", f"chain use {btcd.where.replace('127.0.0.1', 'localhost')} --node --now", "uses it now"
+    )
 
     def is_linked(name):
         members = reader.node(name).status().channels[0].health.members

@@ -11,6 +11,7 @@ from e2e.terminals import Person, Terminal
 from worlds.channel_cluster import DEPTH, channel_cluster
 from worlds.lnd import Lnd, confirm
 from worlds.nodes import OPEN
+from worlds.ports import free_port
 
 from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
@@ -103,13 +104,17 @@ def test_the_newcomer_is_needed_for_a_payment_and_for_the_close(world, btcd, tmp
         before_sats = world.balance_sats()
 
         screen = invite(cluster, "cellar")
-        cluster.run(NEW, "stop").need()
-        cluster.configure(NEW, f"chain: {btcd.where}")
-        cluster._passphrase_file(NEW).touch(0o600)
-        cluster._passphrase_file(NEW).write_text(f"the passphrase of {NEW}\n")
-        cluster.run(NEW, "run", "--background", passphrase=True).need()
         for name in ("office", "cloud"):
             approve(world, name, screen)
+        world.until("the newcomer is admitted", lambda: quietly(newcomer.status))
+        for words in (
+            ("chain", "use", btcd.where, "--node"),
+            ("channel", "listen", f"127.0.0.1:{free_port()}"),
+        ):
+            unlock(terminal := at(cluster, NEW, *words, "--now"), NEW)
+            assert terminal.end() == 0, terminal.screen
+        cluster._passphrase_file(NEW).touch(0o600)
+        cluster._passphrase_file(NEW).write_text(f"the passphrase of {NEW}\n")
         world.until("the new members answer", lambda: awake(world) == {"home", "office", "cloud", NEW}, 1)
         world.until(
             "the log goes on", lambda: world.run("list").code == 0 and not world.show(channel)["trouble"], 1

@@ -18,7 +18,11 @@ from cluster.io.storage.files import write_private
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.charter import Charter
 
-__all__ = ["back_up_when_made", "backup_path"]
+__all__ = ["GIVEN_UP", "back_up_when_made", "backup_path"]
+
+GIVEN_UP = (
+    "the coordinator reports that this proposal was declined or has failed; run `assent channel setup` again"
+)
 
 _POLL_S = 0.3
 
@@ -31,7 +35,7 @@ class AwaitingOwners(Event, frozen=True):
     def describe(self) -> str:
         """Return what is awaited, and where to see more."""
         return (
-            f"waiting for the other owners' {self.what}; `assent channel setup` shows who is missing or has declined "
+            f"waiting for the other owners' {self.what}; `assent channel setup` shows who is missing "
             "(after Ctrl-C, run this command again)"
         )
 
@@ -91,6 +95,8 @@ def _wait(
                 "this proposal has ended without a wallet; run `assent channel setup` again",
                 code="proposal-ended",
             )
+        if matter.state in {Stage.AGREED, Stage.UNDECIDED} and node.member_needs(subject).is_given_up:
+            raise StateError(GIVEN_UP, code="proposal-ended")
         if time.monotonic() >= deadline_s:
             raise Waiting(
                 f"your approval is stored, but the other owners' {what} are missing; run this command again to finish",

@@ -5,28 +5,27 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from assent.node import Node
 from cluster.errors import UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint
 from cluster.io.transport.profile import loopback_of
 from cluster.process.config import Config
-from cluster.process.live_settings import bind_of, check_port
 
 __all__ = ["DEFAULT_PORT", "with_listener"]
 
 DEFAULT_PORT = 7715
 
 
-def with_listener(node: Node, config: Config, address: str, bind: str = "") -> Config:
+def with_listener(datadir: DataDir, config: Config, address: str, bind: str = "") -> Config:
     """Return `config` with `HOST[:PORT]` as the node's public endpoint, or with none if `address` is "".
 
     Raises:
         UsageError: the data directory is no node's, or nobody could connect to the address.
-        ConfigError: an address is malformed, or the node runs and could not listen there.
+        ConfigError: an address is malformed.
     """
     if config.role != "node":
         raise UsageError(
-            f"{node.datadir.path} is a {config.role}'s data directory; run this on a member of the channel wallet",
+            f"{datadir.path} is a {config.role}'s data directory; run this on a member of the channel wallet",
             code="wrong-role",
         )
     endpoint = address and check_endpoint(_with_port(address, str(DEFAULT_PORT)))
@@ -38,10 +37,7 @@ def with_listener(node: Node, config: Config, address: str, bind: str = "") -> C
         )
     port = endpoint.rpartition(":")[2]
     bind = bind and check_endpoint(check_endpoint(_with_port(bind, port), listen=True))
-    chosen = replace(config, member_listen=endpoint, bind=bind)
-    if node.is_running():
-        check_port(bind_of(chosen), bind_of(config))
-    return chosen
+    return replace(config, member_listen=endpoint, bind=bind)
 
 
 def _with_port(address: str, port: str) -> str:

@@ -7,9 +7,8 @@ import click
 from assent._device.channels.member_listening import DEFAULT_PORT, with_listener
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
-from assent.cli.node_settings import apply_settings
+from assent.cli.node_settings import apply_settings, now_option
 from assent.events import Level
-from assent.node import Node
 from cluster.errors import UsageError
 from cluster.process.config import read_config
 from cluster.process.live_settings import bind_of
@@ -30,16 +29,17 @@ __all__ = ["listen"]
 @click.option(
     "--off", is_flag=True, help="Stop listening. The node still connects to the members that listen."
 )
-def listen(call: Call, *, address: str, bind: str, off: bool) -> None:
+@now_option
+def listen(call: Call, *, address: str, bind: str, off: bool, now: bool) -> None:
     """Let the other members connect to this node, so that channels are safe without the host. Run this on a member.
 
     HOST is the name, IP address or onion service by which the others reach this machine, and PORT is 7715 by default.
     At least two members must listen, or one more than may be hostile. Only the members' keys are admitted, and they
-    learn the address by themselves, also when it changes. With the passphrase, a running node applies it at once.
+    learn the address by themselves, also when it changes.
 
     \b
     Examples:
-      assent channel listen 192.168.1.20
+      assent channel listen 192.168.1.20 --now
       assent channel listen home.example:7715 --bind 192.168.1.20
     """
     if off and (address or bind):
@@ -50,8 +50,8 @@ def listen(call: Call, *, address: str, bind: str, off: bool) -> None:
             code="listen-required",
         )
     datadir = call.locate()
-    config = with_listener(Node(datadir), read_config(datadir), address, bind)
-    endpoint, is_applied = config.member_listen, apply_settings(call, datadir, config)
+    config = with_listener(datadir, read_config(datadir), address, bind)
+    endpoint, is_applied = config.member_listen, apply_settings(call, datadir, config, now=now)
     if endpoint and not is_applied:
         call.output.talk(
             "  if it runs as a system service, run `assent service install` again to allow the port"

@@ -79,8 +79,8 @@ def setup(
 ) -> None:
     """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
 
-    It has its own key, so a flaw in channels cannot reach the other wallets. Each owner runs `assent approve`
-    once, which sets that member's chain backend and listener and verifies its backup.
+    It has its own key, so a flaw in channels cannot reach the other wallets. Each owner runs
+    `assent approve ID --setup`, which sets that member's chain backend and listener and verifies its backup.
     Members and the host can be replaced later, but no member can be added.
 
     On mainnet, you and each owner acknowledge that channels are unreviewed, and each owner sets a cap.

@@ -15,7 +15,7 @@ import click
 from assent._client.backend.backend import check_backend
 from assent._client.values import duration_s
 from assent._device.approvals import find_matter
-from assent._device.channels.member_backup import back_up_when_made, backup_path
+from assent._device.channels.member_backup import GIVEN_UP, back_up_when_made, backup_path
 from assent._device.channels.member_listening import DEFAULT_PORT, with_listener
 from assent._device.inbox.found import Found
 from assent._device.node_settings import use_settings
@@ -34,6 +34,7 @@ from cluster.errors import ClusterError, Refused, StateError, UsageError, one_li
 from cluster.features.channels.protocol.terms import cap_of, checked_terms, dealer_of, peers_of
 from cluster.io.transport.own_address import own_address
 from cluster.process.config import Config, read_config
+from cluster.process.live_settings import bind_of, check_port
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.channel_wallet import channel_quorum, channel_spec
@@ -46,13 +47,19 @@ T = TypeVar("T")
 
 _BACKEND = (
     "This member must see the chain by itself, best through a server that you run: http://127.0.0.1:8332 for Bitcoin "
-    "Core, ssl://HOST:PORT for Electrum, or HOST:PORT for a node with block filters.\nChain backend"
+    "Core, ssl://HOST:PORT for Electrum, or HOST:PORT for a node with block filters. For a password file, a "
+    "pinned certificate or a proxy, press Ctrl-C and first run `assent chain use URL --node`.\nChain backend"
 )
 
 
 def approve_as_member(call: Call, node: Node, matter: WalletProposed | CopyAwaited, reply: Reply) -> bool:
-    """Approve a channel wallet, or finish doing so. Return False for another wallet, or a script's plain approval."""
-    asks = call.passphrase.asks and sys.stdin.isatty() and not reply.is_sure
+    """Approve a channel wallet, or finish doing so. Return False for another wallet, or a plain approval."""
+    asks = sys.stdin.isatty() and (reply.member.setup or (call.passphrase.asks and not reply.is_sure))
+    if reply.member.setup and not asks:
+        raise UsageError(
+            "--setup needs a terminal; give --chain, --listen and --backup instead",
+            code="conflicting-options",
+        )
     if not (asks or reply.member.given):
         return False
     whole = find_matter(node, matter.id)  # the inbox leaves out the charter of a wallet that has its key
@@ -60,8 +67,23 @@ def approve_as_member(call: Call, node: Node, matter: WalletProposed | CopyAwait
     charter = decode(bytes.fromhex(whole.charter or ""), Charter)
     if (spec := channel_spec(charter)) is None:
         return False
+    if not reply.member.given and matter.state == Stage.PROPOSED and _sees_chain(node, matter.id):
+        cap = ", cap" if charter.network == "mainnet" else ""
+        call.output.talk(
+            f"note: to choose this member's address{cap} and backup in the same step, press Ctrl-C and add --setup",
+            Level.WARNING,
+        )
+        return False  # scripts answer the prompts of a plain approval, so those stay the same
     _Approval(call, node, charter, spec.f, reply, asks=asks).run(matter)
     return True
+
+
+def _sees_chain(node: Node, subject: str) -> bool:
+    try:
+        needs = node.member_needs(subject)
+    except UsageError:  # the process still runs an older release, which has otherwise declined the proposal
+        return True
+    return needs.has_backend or needs.has_oracles
 
 
 class _Approval:
@@ -107,6 +129,8 @@ class _Approval:
         call, node, needs = self._call, self._node, self._node.member_needs(matter.id)
         for text, level in matter_rows(matter, ()):
             self._output.talk(text, level)
+        if needs.is_given_up:
+            self._output.talk(f"warning: {GIVEN_UP}", Level.WARNING)
         self._reply.confirm(
             call, Found(matter, matter.id), "Does every other owner see the same fingerprint?"
         )
@@ -131,7 +155,7 @@ class _Approval:
 
     def _resume(self) -> Path | None:
         self._output.talk(f"you have already approved wallet {self._charter.name}")
-        if unused := [f"--{name}" for name in self._given.given if name not in {"backup", "wait"}]:
+        if unused := [f"--{name}" for name in self._given.given if name not in {"setup", "backup", "wait"}]:
             self._output.talk(
                 f"warning: {', '.join(unused)} changed nothing; for that, use `assent chain use --node`, "
                 "`assent channel listen` or `assent policy set`",
@@ -150,7 +174,10 @@ class _Approval:
                 self._output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
             return chosen
 
-        if not self._given.chain and (config.chain or needs.has_oracles):
+        # On mainnet no channel opens with fewer than t+f backends.
+        charter = self._charter
+        oracles_suffice = charter.network != "mainnet" or charter.n > charter.t + self._hostile
+        if not self._given.chain and (config.chain or (needs.has_oracles and oracles_suffice)):
             self._output.talk(f"This member keeps its {'chain backend' if config.chain else 'oracles'}.")
             return config
         return self._choose(self._given.chain, _BACKEND, None, tested) or config
@@ -167,7 +194,9 @@ class _Approval:
 
         def checked(address: str) -> Config:
             is_off = address.lower() in {"none", "no", "n"}
-            return with_listener(self._node, config, "" if is_off else address)
+            chosen = with_listener(self._node.datadir, config, "" if is_off else address)
+            check_port(bind_of(chosen), bind_of(config))
+            return chosen
 
         return (
             self._choose(self._given.listen, question, f"{own}:{DEFAULT_PORT}" if own else "none", checked)

@@ -27,8 +27,9 @@ _OPTIONS = (
 
 
 class MemberOptions(Struct, frozen=True):
-    """Each is "" unless it was given."""
+    """Each is empty or False unless it was given."""
 
+    setup: bool = False
     chain: str = ""
     listen: str = ""
     backup: str = ""
@@ -57,4 +58,5 @@ def member_options(command: Callable[..., None]) -> Callable[..., None]:
         command = click.option(
             f"--{name}", default="", metavar=metavar, help=f"For a channel wallet: {text}"
         )(command)
-    return command
+    text = "For a channel wallet: ask for this member's chain backend, address, backup and, on mainnet, cap."
+    return click.option("--setup", is_flag=True, help=text)(command)

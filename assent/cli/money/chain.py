@@ -12,7 +12,7 @@ from assent._client.backend.backend import BackendReport, check_backend, check_n
 from assent._device.node_settings import save_settings
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
-from assent.cli.node_settings import apply_settings
+from assent.cli.node_settings import apply_settings, now_option
 from assent.events import Level
 from cluster.errors import ChainError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -81,6 +81,7 @@ def test(call: Call, *, node: bool) -> None:
     ),
 )
 @_node_option
+@now_option
 def use(
     call: Call,
     *,
@@ -90,6 +91,7 @@ def use(
     certificate: str,
     socks: str,
     node: bool,
+    now: bool,
 ) -> None:
     """Choose where this device gets blockchain data (its chain backend).
 
@@ -98,7 +100,7 @@ def use(
     an Electrum server. Several backends must agree about the chain.
 
     Give the word `default` as the URL to remove the setting. A client then uses public Bitcoin nodes, and a
-    signing node uses no backend. With the passphrase, a running node applies the change at once.
+    signing node uses no backend.
 
     \b
     Examples:
@@ -107,6 +109,8 @@ def use(
     """
     datadir = _datadir(call, node)
     config = read_config(datadir)
+    if now and config.role != "node":
+        raise UsageError("--now is for a node; add --node, or leave it out", code="conflicting-options")
     backends = backends_of(
         urls, Network(config.network), Credentials(cookie_file, password_file, certificate)
     )
@@ -115,7 +119,7 @@ def use(
     facts, text = ({"nodes": ""}, "no chain backend is set") if report is None else _render(call, report)
     saved: dict[str, object] = {"config": str(datadir.config_file)}
     if config.role == "node":
-        saved["applied"] = apply_settings(call, datadir, config)
+        saved["applied"] = apply_settings(call, datadir, config, now=now)
     else:
         save_settings(datadir, config)
         call.output.talk(f"  saved in {datadir.config_file}")

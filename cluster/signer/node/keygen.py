@@ -191,6 +191,7 @@ class KeygenHandler:
                 self._fail(message, plan, trouble, turn)
                 return
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
+            plan.is_given_up = False
         self._send(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, message.header.sender, turn)
 
     def _first_message(self, plan: WalletProposal, session_id: bytes, turn: Turn) -> bytes:
@@ -299,6 +300,7 @@ class KeygenHandler:
         if message.header.request_id not in self.plans:
             return  # the session began and ended while this node was unreachable
         plan = self._plans.of(message)
+        plan.is_given_up |= plan.session_id in {NO_ID, message.header.session_id}
         if plan.stage is Stage.RUNNING and plan.session_id == message.header.session_id:
             self._vault.keygen_drop(plan.charter)
             plan.stage, plan.session_id, plan.message1 = Stage.AGREED, NO_ID, b""

@@ -72,6 +72,8 @@ class WalletProposal:
     dealt: bytes = b""
     """An air-gapped signer's encrypted randomness, from which it can rebuild its first ChillDKG message."""
     terms: ChannelTerms | None = None
+    is_given_up: bool = False
+    """A coordinator says that the proposal has failed. That is unverified, so it is only shown."""
 
     @property
     def digest(self) -> bytes:

@@ -1,15 +1,21 @@
 """`assent channel listen` edits a node's config.yaml, and refuses what nobody could connect to."""
 
 import json
+import socket
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from assent._device.system_services.needs import _ports
 from assent.cli.commands import run
+from assent.node import Node
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
+from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.process.config import Config, parse_config, read_config, write_config
+from cluster.process.live_settings import next_config
 
 
 def make(root, role):
@@ -80,3 +86,30 @@ def test_bad_input_changes_nothing(tmp_path, listen, role, words, error):
 def test_a_wrong_setting_is_refused_with_its_line(role, value):
     with pytest.raises(SettingsError, match=r"5.*member_listen"):
         parse_config(f"version: 1\nrole: {role}\nname: a\nnetwork: regtest\nmember_listen: {value}\n", "file")
+
+
+@pytest.fixture
+def running(tmp_path, monkeypatch):
+    """The data directory of a running member with a backend, whose owner is at a terminal."""
+    datadir = make(tmp_path, "node")
+    config = replace(read_config(datadir), chain=(NodeBackend("127.0.0.1:1"),))
+    write_private(datadir.config_file, write_config(config))
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr(Node, "is_running", lambda node: True)
+    monkeypatch.setattr(Node, "status", lambda node: SimpleNamespace(channels=["channels"]))
+    monkeypatch.setattr(Node, "use_settings", lambda node, digest, key: next_config(datadir, config, digest))
+    monkeypatch.setattr("assent.cli.node_settings.owner_signer", lambda call, node: None)
+    return datadir
+
+
+def test_only_now_asks_for_the_passphrase_and_a_taken_port_then_changes_nothing(running, listen):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        assert "cannot-listen" in str(listen(address, "--now")) and not read_config(running).member_listen
+        assert listen(address)[1]["applied"] is False
+    assert listen(address, "--now")[1]["applied"]
+
+
+def test_a_member_is_warned_before_it_loses_its_backend(running, tmp_path, capsys):
+    assert run(["chain", "use", "default", "--node", "--datadir", str(tmp_path)]) == 0
+    assert "coins can be lost" in capsys.readouterr().err

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import click
 import pytest
 from e2e.tour import REPOSITORY
+from msgspec.structs import replace
 from worlds.controlled import call, code_of
 from worlds.mainnet_channels import MainnetNodes
 from worlds.ports import free_port
@@ -62,13 +63,14 @@ def approve(world, datadir, monkeypatch):
     )
     monkeypatch.setattr(Node, "use_settings", lambda *_: None)
     monkeypatch.setattr(member, "owner_signer", lambda call, node: None)
+    monkeypatch.setattr("assent.cli.inbox.node.owner_signer", lambda call, node: None)
     monkeypatch.setattr(member, "own_address", str)
     for module in ("assent.cli.inbox.member", "assent._device.channels.member_backup"):
         clock = SimpleNamespace(time=lambda: world.now.wall_ms / 1000, monotonic=float)
         monkeypatch.setattr(f"{module}.time", clock)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
 
-    def approve(*options, typed=()):
+    def approve(*options, typed=(), wait=("--wait", "0s")):
         answers = list(typed)
 
         def prompt(question, **more):
@@ -78,7 +80,7 @@ def approve(world, datadir, monkeypatch):
             return answers.pop(0)
 
         monkeypatch.setattr("click.prompt", prompt)
-        code = run(["approve", world.subject.hex(), "--wait", "0s", *options])
+        code = run(["approve", world.subject.hex(), *wait, *options])
         assert not answers
         return code
 
@@ -135,6 +137,41 @@ def test_an_interrupted_or_invalid_approval_changes_nothing(world, approve, data
     before = datadir.config_file.read_text()
     assert approve("--listen", f"127.0.0.1:{free_port()}", *options, typed=typed) not in {0, 1}
     assert (stage(world), datadir.config_file.read_text()) == ("proposed", before)
+
+
+def test_a_plain_approval_asks_nothing_more_of_a_member_that_sees_the_chain(world, approve, capsys):
+    assert approve(typed=("yes", "unreviewed"), wait=()) == 0
+    assert stage(world) == "agreed" and "--setup" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("has_oracles", [False, True])
+def test_a_member_is_asked_for_the_backend_that_it_needs(
+    world, approve, datadir, monkeypatch, capsys, has_oracles
+):
+    write_private(datadir.config_file, write_config(Config("node", "node0", "mainnet")))
+    world.node("node0").chain.has_backend = False
+    if has_oracles:
+        needs = replace(call(world, "node0", GetMemberNeeds(world.subject)), has_oracles=True)
+        monkeypatch.setattr(Node, "member_needs", lambda node, subject: needs)
+    approve(*["--setup"] * has_oracles, typed=("yes", "unreviewed", "http://al:hunter2@127.0.0.1:1"), wait=())
+    screen = capsys.readouterr().err
+    assert screen.count("Chain backend") == 2 and "hunter2" not in screen
+
+
+@pytest.mark.parametrize("when", ["approved", "asked", "restarted"])
+def test_an_owner_stops_waiting_once_another_has_declined(world, approve, tmp_path, capsys, when):
+    words = (*SCRIPT, "--backup", str(tmp_path), "--json")
+    if when == "approved":
+        assert approve(*words) == 5
+    world.answer("node1", Answer(world.subject, False))
+    world.run(ms=1_000)
+    if when == "restarted":
+        world.restart("node0")
+        world.see_chain("node0")
+        world.run(ms=1_000)
+        assert approve(*words) == 5
+        world.run(ms=1_000)
+    assert approve(*words) and "proposal-ended" in capsys.readouterr().out
 
 
 def test_a_late_owner_is_asked_nothing(world, approve, capsys):

@@ -51,7 +51,9 @@ def _needs(node: Node, subject: bytes) -> MemberNeeds:
         if not roster.has_left(key) and key not in node.judge.suspensions.keys
     ]
     by_oracles = bool(own and own.oracles and own.oracles.by_filters)
-    return MemberNeeds(by_oracles, dealers, _terms_fault(node, plan.charter))
+    return MemberNeeds(
+        node.chain.has_backend, by_oracles, dealers, _terms_fault(node, plan.charter), plan.is_given_up
+    )
 
 
 def _terms_fault(node: Node, charter: Charter) -> str:

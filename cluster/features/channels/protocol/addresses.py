@@ -146,7 +146,8 @@ class Standing:
         if (count := len(self.listeners)) < self.need:
             lacks.append(
                 f"{self.need} members with a chain backend must listen for the others, and {count} "
-                f"{'does' if count == 1 else 'do'}, so run `assent channel listen HOST` on {self.need - count} more"
+                f"{'does' if count == 1 else 'do'}, so run `assent channel listen HOST` on {self.need - count} more, "
+                "with --now"
             )
         elif self.unaware:
             lacks.append(

@@ -41,4 +41,5 @@ def backends_fault(roster: Roster, group: Group, standing: Standing) -> str:
     return (
         f"on mainnet, {need} members need a chain backend, or silenced oracles could keep a preimage from them; run "
         f"`assent chain use URL --node` on {need - count} of {', '.join(map(roster.name_of, standing.without_backend))}"
+        ", with --now"
     )

@@ -12,6 +12,7 @@ from worlds.policed import PolicedWorld
 from cluster.admin.facts import called
 from cluster.admin.member_effects import check_effects
 from cluster.admin.node_changes import node_change
+from cluster.admin.request_shown import own_channel_wallets
 from cluster.errors import Refused
 from cluster.features.channels.signer.keygen import check_proposal
 from cluster.io.settings.files import profile_of_text
@@ -26,6 +27,7 @@ from cluster.protocol.wallets.channel_wallet import TRUSTED, Fitness, channel_sp
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.node.owner_commands import MembersProposed, NothingToAnswer
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 FIT = Fitness(stays_on=True, has_anchor=True, has_backend=True)
 
@@ -209,3 +211,18 @@ def test_the_other_wallets_outlive_all_of_its_members():
         assert world.is_final(seats[-1], world.wallet)
     assert world.holders("new2", world.wallet) == (2, tuple(seats))
     assert world.signers(world.wallet, "new0") == {"new1", "new2"}
+
+
+def test_a_member_recognises_the_wallet_s_near_addresses_unless_a_member_is_suspended(made, monkeypatch):
+    world, savings, channels = made
+    near, far, node = WalletPath(0, 1), WalletPath(0, 10**6), world.node("node0")
+    psbt = build_psbt(
+        savings.public,
+        coins=[Coin(OutPoint(b"\1" * 32, 0), 20_500, WalletPath(0, 0))],
+        payments=[Payment(channels.public.script(path), 10_000) for path in (far, near)],
+        fee_sats=500,
+    )
+    spend = read_spend(psbt, savings.public)
+    assert own_channel_wallets(node, spend) == {channels.public.address(near): "channels"}
+    monkeypatch.setattr(node.judge.suspensions, "keys", {world.node("node1").me})
+    assert own_channel_wallets(node, spend) == {}
