@@ -8,17 +8,20 @@ from contextlib import closing, suppress
 from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.channels.current_capacity import current_capacity
 from assent._client.channels.overview import channel_wallet_ids
-from assent._client.channels.stored_capacity import Capacity
+from assent._client.channels.stored_capacity import Capacity, read_capacity
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
-from assent.events import ignore
+from assent.events import Level, ignore
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from policy.profile.wording import remaining
 
 __all__ = [
     "capacities",
@@ -27,7 +30,10 @@ __all__ = [
     "only_payer",
     "wallet_with_payment",
     "wallets_with_payments",
+    "warn_of_stale_channels",
 ]
+
+_CURRENT_MS = 120_000
 
 
 def only_payer(call: Call) -> str:
@@ -59,6 +65,26 @@ def in_other_channels(synced: SyncedWallet) -> dict[str, ChannelFunds]:
     others = {name: known for name, known in synced.channel_wallets.items() if name != own}
     ledgers = _ledgers(synced.ledger.party, others)
     return {name: funds for name, ledger in ledgers if (funds := channel_funds(ledger))}
+
+
+def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:
+    """Warn unless a wallet service keeps the channels' part of this wallet's books up to date."""
+    charter, party = synced.known.wallet.charter, synced.ledger.party
+    if not is_channel_wallet(charter):
+        return
+    if party is None or party.is_viewer:
+        text = "this device knows only the wallet's coins; for what is in its channels, run this on an owner's client"
+    else:
+        capacity = read_capacity(synced.ledger, charter.name)
+        age_ms = None if capacity is None else max(1, synced.ledger.now_ms() - capacity.as_of_ms)
+        if age_ms is not None and age_ms < _CURRENT_MS and process_at(party.datadir.control_socket):
+            return
+        asked = "has not been asked yet" if age_ms is None else f"last answered {remaining(age_ms)} ago"
+        text = (
+            f"the channels' host {asked}, so Lightning payments and closes may be missing or unexplained; "
+            f"`assent channel list --wallet {charter.name}` updates them"
+        )
+    call.output.talk(text, Level.WARNING)
 
 
 def wallets_with_payments(synced: SyncedWallet) -> list[str]:

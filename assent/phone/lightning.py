@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from assent._client.channels.invoices.invoices import (
     InvoiceWish,
     OwnInvoice,
+    cancel_invoice,
     create_invoice,
     find_invoice,
     list_invoices,
@@ -32,7 +33,7 @@ from assent.events import ignore
 from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
 from assent.phone.reports import HERE, failed, is_own, short
 from assent.phone.tokens import Tokens
-from cluster.errors import ClusterError, Refused, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -102,8 +103,21 @@ class DeviceLightning:
                         raise Refused(theft, code="wallet-unsafe")
                     new = InvoiceWish(wish.amount_msat, wish.note, key=self._key(wish.key))
                     return _invoice_shown(create_invoice(client, wallet, new)[0])
-                case payloads.GetInvoice():
-                    return _invoice_shown(find_invoice(wallet, wish.payment_hash))
+                case payloads.GetInvoice() | payloads.CancelInvoice():
+                    invoice = find_invoice(wallet, wish.payment_hash)
+                    if isinstance(wish, payloads.CancelInvoice):
+                        invoice = self._cancel(client, wallet, invoice)
+                    return _invoice_shown(invoice)
+
+    def _cancel(self, client: ClientSession, wallet: SyncedWallet, invoice: OwnInvoice) -> OwnInvoice:
+        """Cancel only the device's own invoice, since the request has no proof of the owner."""
+        if (invoice.key or "")[:-32] != self._key(b""):
+            raise Refused(
+                "this device did not create the invoice; use `assent invoice cancel`", code="not-your-invoice"
+            )
+        with suppress(AlreadyPaid):  # the page then shows the payment
+            cancel_invoice(client, wallet, invoice.payment_hash)
+        return find_invoice(wallet, invoice.payment_hash)
 
     def _overview(self, holder: str) -> payloads.LightningWalletShown:
         sendable_msat = receivable_msat = None

@@ -17,7 +17,7 @@ from assent.events import Progress
 from assent.phone import reports
 from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import abilities_shown, funds_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning
 from assent.phone.lists import listed
@@ -33,11 +33,14 @@ from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
+    ChannelFundsShown,
     ChannelsShown,
     GetAbilities,
+    GetChannelFunds,
     GetChannels,
 )
 from cluster.protocol.requests.invoice_payloads import (
+    CancelInvoice,
     GetLightning,
     InvoiceWishes,
     LightningShown,
@@ -127,8 +130,8 @@ class PhoneWalletService:
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
             return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
-        if isinstance(wish, GetChannels | GetAbilities):
-            return self._channels(sender) if isinstance(wish, GetAbilities) else self._channels(sender).listed
+        if isinstance(wish, GetChannels | GetAbilities | GetChannelFunds):
+            return self._channels(sender, wish)
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
         return self._use_wallet(sender, request.wallet_id, wish)
@@ -165,10 +168,12 @@ class PhoneWalletService:
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
 
-    def _channels(self, sender: bytes) -> AbilitiesShown:
-        if not self._may_look(sender):
-            return AbilitiesShown(ChannelsShown(()))
-        return abilities_shown(self.datadir, self.keys)
+    def _channels(self, sender: bytes, wish: GetChannels | GetAbilities | GetChannelFunds) -> Result:
+        may_look = self._may_look(sender)
+        if isinstance(wish, GetChannelFunds):
+            return funds_shown(self.datadir) if may_look else ChannelFundsShown()
+        shown = abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
+        return shown if isinstance(wish, GetAbilities) else shown.listed
 
     def _may_look(self, sender: bytes) -> bool:
         """Return True if a device may read any wallet. It may then see the channels, of which no phone is a member."""
@@ -188,7 +193,7 @@ class PhoneWalletService:
 
         def check(wallet: SyncedWallet) -> None:
             is_allowed = may_look
-            if isinstance(wish, MakeInvoice | QuoteInvoice | PayQuoted):
+            if isinstance(wish, MakeInvoice | CancelInvoice | QuoteInvoice | PayQuoted):
                 is_allowed &= is_phone or wallet.known.wallet.charter.participant(sender) is not None
                 self._check_not_barred(sender)
             if isinstance(wish, QuoteInvoice | PayQuoted):

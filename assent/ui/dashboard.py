@@ -153,7 +153,10 @@ class Dashboard:
             self._confirming.remove(act.spend)
 
     def _use_invoice(self, act: wallet_acts.AboutInvoices) -> Facts:
-        if isinstance(act, wallet_acts.QuoteInvoice | wallet_acts.MakeInvoice) and not self._may_send:
+        changes = isinstance(
+            act, wallet_acts.QuoteInvoice | wallet_acts.MakeInvoice | wallet_acts.CancelInvoice
+        )
+        if changes and not self._may_send:
             raise not_allowed()
         return self._invoices.answer(act)
 

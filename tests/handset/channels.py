@@ -37,7 +37,7 @@ CHANNELS = (
     replace(_SPENT, phase="closed", ending="mutual", returned_sats=799_500),
     replace(OPEN, phase="failed", confirmations=0, trouble="the peer has no Taproot channels"),
 )
-READY = AbilityShown(780_000, 190_000, (), "ready")
+READY = AbilityShown(780_000, 190_000, (), "ready", 100)
 AWAY = AbilityShown(0, 0, ("the peer is not connected; check that it runs", HOSTILE), "peer-away")
 
 

@@ -30,6 +30,8 @@ class FirstDevice:
         self.wishes.append(wish)
         if kind is payloads.InvoiceQuoted and self.error:
             raise self.error
+        if isinstance(wish, payloads.CancelInvoice):
+            self.invoice = replace(self.invoice, status="cancelled")
         wallet = payloads.LightningWalletShown(
             "channels", 780_000_500, 190_000_000, (self.payment,), (self.invoice,)
         )
@@ -50,5 +52,8 @@ class FirstDevice:
             "pay": lambda spend, secret: run(acts.pay(spend, self.ask)),
             "channel-payment": lambda wallet, holder, payment: run(acts.payment(wallet, holder, payment)),
             "make-invoice": lambda wallet, holder, amount, note: run(acts.make(wallet, holder, amount, note)),
+            "cancel-invoice": lambda wallet, holder, **named: run(
+                acts.invoice(wallet, holder, named["hash"], cancels=True)
+            ),
             "invoice": lambda wallet, holder, **named: run(acts.invoice(wallet, holder, named["hash"])),
         }

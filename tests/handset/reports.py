@@ -109,7 +109,7 @@ def shown(payment):
     }
 
 
-def holdings(payments=(), history=(), funds=FUNDS):
+def holdings(payments=(), history=(), funds=FUNDS, moves=()):
     """Return an act that answers with this overview."""
     overview = Overview(funds, 110, NOW_S, "", tuple(payments), tuple(history), 0)
-    return lambda **_: overview_facts(OverviewRecord(int(time.time() * 1000), overview))
+    return lambda **_: overview_facts(OverviewRecord(int(time.time() * 1000), overview), moves)

@@ -10,10 +10,12 @@ from worlds.channel_members import HOST, OTHER
 from worlds.homely import PASS
 
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, create_invoice
+from assent.phone.lightning import DeviceLightning
 from assent.service.delivery.notices import event_notice
 from cluster import errors
 from cluster.devices.greetings import Greetings
 from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Propose, Refused
+from cluster.protocol.requests.invoice_payloads import CancelInvoice, MakeInvoice
 from lightning.invoices import read_payable
 from lightning.log.steps import Accept
 from lightning.onion.codes import Code
@@ -108,6 +110,20 @@ def test_a_token_cancels_only_its_own(purse):
         with pytest.raises(errors.Refused):
             cancel_invoice(*opened, "a", token=b"2" * 16)
         assert cancel_invoice(*opened, "a", token=b"1" * 16).status == "cancelled"
+
+
+def test_a_device_cancels_only_its_own_and_is_shown_a_payment_that_came_first(purse, cluster):
+    phone, other = (DeviceLightning(purse.datadir, purse.keys, name) for name in ("my-phone", "my"))
+    unpaid, paid = (
+        phone.answer("vault", MakeInvoice("channels", key * 16, 5_000, "")) for key in (b"a", b"b")
+    )
+    cluster.be_paid(paid)
+    for shown, status in ((unpaid, "cancelled"), (paid, "paid")):
+        wish = CancelInvoice("channels", read_payable(shown.invoice, "regtest").payment_hash.hex())
+        with pytest.raises(errors.Refused, match="did not create"):
+            other.answer("vault", wish)
+        assert phone.answer("vault", wish).status == status
+    assert result(cluster, offer(cluster, unpaid.invoice)) == FAILED
 
 
 def test_a_description_hash_replaces_the_note_for_the_payer(purse):

@@ -1,6 +1,8 @@
 """The export, the history and the balance of a channel wallet agree with the chain and with the peer."""
 
+import asyncio
 import os
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -9,10 +11,17 @@ from worlds.channel_members import HOST
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.payment_state.event_log import EventLog
+from assent.phone.channels import funds_shown
 from assent.phone.reports import overview
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.requests import Phase
+from cluster.features.phone.device.first_device import FirstDevice
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.channel_payloads import ChannelFundsShown
+from cluster.protocol.requests.wallet_payloads import Overview
+from lightning.bolt3.tx import Input, Output, Tx
+from taproot import WalletPath
 
 pytestmark = pytest.mark.slow
 
@@ -167,3 +176,90 @@ def test_a_host_can_neither_write_a_channel_off_nor_invent_one(story):
     with story.purse.opened() as (_, wallet):
         store_accounts(wallet.ledger, replace(status, channels=channels, settlements=settlements))
     story.check(asks_host=False)
+
+
+def test_a_host_cannot_put_money_into_a_channel_that_has_left_the_log(story):
+    story.close("we agree")
+    story.mine(100)
+    status = story.cluster.status()
+    [hosted] = status.channels
+    hosted = replace(
+        hosted, sats=10**9, funding=(bytes(32), 0), view=replace(hosted.view, returned_sats=10**9)
+    )
+    settlement = Settlement(hosted.channel, 0, 10**12, 0)
+    with story.purse.opened() as (_, wallet):
+        store_accounts(
+            wallet.ledger, replace(status, channels=(hosted,), settlements=(settlement,), tip=2**31)
+        )
+    assert story.held() == {}
+
+
+def test_a_strangers_payment_to_a_change_address_is_a_deposit(story):
+    story.check()
+    cluster = story.cluster
+    closing_index = cluster.status().state.channels[0].proposal.closing_index
+
+    def give(index, source):
+        cluster.blocks.unspent[source, 0] = Output(2_000, b"")
+        script = cluster.wallet.public.script(WalletPath(1, index))
+        cluster.blocks.offer(Tx((Input(source, 0, 1, (b"signature", b"key")),), (Output(1_000, script),)))
+        story.mine()
+        story.tally["deposit"] += 1_000_000
+        story.check()
+
+    give(closing_index, b"a" * 32)
+    give(closing_index + 1, b"b" * 32)
+    story.close("peer forces")
+    give(closing_index, b"c" * 32)
+
+
+def test_books_that_may_be_stale_say_so_and_one_command_completes_them(story):
+    for command in ("export", "history"):
+        story.purse.printed(command, *CHANNELS)
+        assert "assent channel list" in story.purse.said
+    invoice = story.purse("invoice", "create", "4000sat")["invoice"]
+    story.cluster.be_paid(SimpleNamespace(invoice=invoice))
+    story.tally["received"] = 4_000_000
+    story.check()
+    story.purse.printed("export")
+    assert "channel" not in story.purse.said
+
+
+def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
+    story.close("we agree")
+    story.fund(712_345)
+    story.cluster.confirm()
+    story.check()
+    purse, things = story.purse, {}
+    with purse.opened() as (_, wallet):
+        answers = {Overview: overview(wallet, "", 5)}
+    answers[ChannelFundsShown] = decode(encode(funds_shown(purse.datadir)), ChannelFundsShown)
+
+    async def ask(first, wallet, wish, kind):
+        return b"", answers[kind]
+
+    async def commit(**changes):
+        things.update(changes["things"])
+
+    monkeypatch.setattr(FirstDevice, "ask", ask)
+    journal, host = (
+        SimpleNamespace(things=things, commit=commit),
+        SimpleNamespace(now=lambda: story.cluster.now),
+    )
+    phone = FirstDevice(None, journal, host, None)
+    asyncio.run(phone.refresh(story.cluster.wallet))
+    assert ["is_move" in entry for entry in phone.cached(story.cluster.wallet)["history"]] == [
+        True,
+        True,
+        False,
+    ]
+
+    own = purse("balance", *CHANNELS)["in_channels"]
+    answers[Overview] = replace(answers[Overview], history=())
+    service = SimpleNamespace(wallet=story.cluster.wallet, ask=lambda wish, kind: answers[kind])
+    monkeypatch.setattr("assent.cli.money.balance.is_relayed", lambda call: True)
+    monkeypatch.setattr("assent.cli.money.relayed.first_device", lambda call, name: service)
+    assert purse("balance", *CHANNELS)["in_channels"] == own
+    service.wallet = story.cluster.savings
+    purse.printed("balance")
+    assert "712_345sat in open channels" in purse.said

@@ -209,6 +209,9 @@ def test_an_older_first_device_still_lists_the_channels_and_is_seldom_asked_for_
     known = KnownChannels()
     known.note(unanswered(["channels"], "not-running"), 0)
     with known.asking(0):
+        raise assent.PeerError("busy", code="service-busy")
+    assert known.wants_abilities(9_000)
+    with known.asking(0):
         raise assent.PeerError("too old", code="upgrade-needed")
     assert known.facts()["wallets"] and not known.wants_abilities(9_000) and known.wants_abilities(300_000)
 

@@ -33,8 +33,9 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.invoice_payloads import PayQuoted, QuoteInvoice
+from cluster.protocol.requests.invoice_payloads import CancelInvoice, PayQuoted, QuoteInvoice
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.phone_requests import needs_owner
 from taproot.invoices import read_invoice
@@ -203,6 +204,8 @@ def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
         made = page("make-invoice", wallet="vault", holder="channels", amount="50 sat", note="tea")
         [listed] = page("lightning", wallet="vault", fresh=True)["wallets"]
         assert (listed["payments"][0]["id"], listed["invoices"][0]["hash"]) == (paid["payment"], made["hash"])
+        unknown = page("cancel-invoice", wallet="vault", holder="channels", hash="ab" * 32)
+        assert unknown["code"] == "unknown-invoice"
     wish = PayQuoted("channels", bytes(16), an_invoice(), 0, "")
     assert needs_owner(wish)
     with raises_code(assent.UsageError, "unknown-verb"):
@@ -229,6 +232,13 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     assert app.act("channel-payment", wallet="vault", **paid)["to"] == quote["to"]
     assert app.act("pay", spend=quote["spend"], proven=True)["code"] == "stale-draft"
     assert app.act("make-invoice", wallet="vault", holder="channels", amount="50 sat")["qr"]
+    assert (
+        app.act("cancel-invoice", wallet="vault", holder="channels", hash="ab" * 32)["code"]
+        == "unknown-invoice"
+    )
+    with raises_code(assent.ClusterError, "not-a-payer"):
+        counter(CancelInvoice("channels", "ab" * 32), "tess")
+    assert isinstance(counter(GetChannelFunds()), ChannelFundsShown)
 
     def order(invoice):
         return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "")

@@ -204,6 +204,36 @@ def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_re
     phone.sees("Received")
 
 
+def test_a_new_invoice_has_the_channels_warnings_and_can_be_cancelled(at, looked, monkeypatch):
+    phone, listed = at.phone, {"channels": channels.channels(*channels.CHANNELS[:2])}
+    monkeypatch.setattr(at.worker, "acts", at.worker.acts | FirstDevice().for_page() | listed)
+    at.opens("channels")
+    phone.reads("Receives no less than")
+    looked(phone, "channel-minimum")
+    at.opens("new-invoice", wallet="savings", holder="channels")
+    phone.reads("check that it runs")
+    phone.type("Amount", "5000")
+    looked(phone, "new-invoice-warning")
+    phone.press("Create the invoice")
+    phone.sees("Waiting for the payment")
+    looked(phone, "invoice-open")
+    phone.press("Cancel the invoice")
+    phone.sees("Cancelled")
+    looked(phone, "invoice-cancelled")
+
+
+def test_a_move_out_of_a_channel_is_no_income(at, looked):
+    entry = replace(reports.SALARY, label="Moved back from a channel")
+    at.worker.acts["holdings"] = reports.holdings(history=[entry], moves=(entry.txid,))
+    at.opens("history", wallet="savings")
+    at.phone.reads(entry.label)
+    assert "+" not in at.phone.text and "Received" not in at.phone.text
+    looked(at.phone, "history-move")
+    at.phone.press(entry.label)
+    at.phone.sees("Moved, and still yours")
+    looked(at.phone, "state-moved")
+
+
 def test_a_request_to_pay_through_channels_shows_a_fee_cap_and_no_transaction(at, looked, monkeypatch):
     at.opens("home")
     ask, [request] = at.worker.ask, at.worker.ask({"do": "pending"})["pending"] or [None]

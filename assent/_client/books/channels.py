@@ -14,7 +14,6 @@ from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccou
 
 __all__ = ["ChannelFunds", "Position", "Positions", "channel_funds"]
 
-_RESOLVED_DEPTH = 100
 _ANCHOR_MSAT = 330_000
 _ENDED = frozenset({AccountStage.CLOSED, AccountStage.RESOLVED})
 
@@ -86,6 +85,13 @@ class Position:
         is_open = account.stage is AccountStage.LOST or account.is_punished or is_newer
         return is_open and tx.address_index == account.closing_index and not self._has_all_returned()
 
+    def may_await(self, tx: ClosingTx) -> bool:
+        """Return True if the channel has ended, and something may yet return to the transaction's address."""
+        account = self.account
+        is_complete = bool(self.txs or account.closing_txid) and self._has_all_returned()
+        is_ending = account.stage in {AccountStage.CLOSING, AccountStage.LOST, *_ENDED}
+        return is_ending and not is_complete and account.closing_index in {None, tx.address_index}
+
     def _is_funded(self) -> bool:
         account = self.account
         if not account.we_fund:
@@ -108,10 +114,8 @@ class Position:
         account = self.account
         if account.stage is AccountStage.LOST:
             return any(not tx.spent_sats for tx in self.txs)
-        is_scanned = (
-            account.stage is AccountStage.RESOLVED and self.book.height > account.tip - _RESOLVED_DEPTH
-        )
-        return is_scanned or self._has_all_returned()
+        # Nothing certifies the figures of a channel that has left the log, so it adds nothing to the balance.
+        return account.stage is AccountStage.RESOLVED or self._has_all_returned()
 
 
 class Positions:
@@ -119,7 +123,10 @@ class Positions:
 
     def __init__(self, ledger: Ledger) -> None:
         self.channels = [Position(account, ledger.book) for account in read_accounts(ledger).values()]
-        self.closing = {tx.txid: (tx, self._place(tx)) for tx in closing_txs(ledger.book)}
+        placed = [(tx, self._place(tx)) for tx in closing_txs(ledger.book)]
+        self.closing = {
+            tx.txid: (tx, position) for tx, position in placed if position or not self._is_deposit(tx)
+        }
 
     def funds(self) -> ChannelFunds | None:
         """Return the sums, or None if no channel is known."""
@@ -142,6 +149,16 @@ class Positions:
         sats[parts.index(max(parts))] += sum(parts) // 1000 - sum(sats)  # the largest takes the remainders
         as_of_ms = max(position.account.at_ms for position in self.channels)
         return ChannelFunds(sats[0], sats[1], sats[2], sats[3], sum(sats), sum(parts), as_of_ms)
+
+    def _is_deposit(self, tx: ClosingTx) -> bool:
+        """Return True if the accounts cover the time of a transaction that fits no channel, so that it is no close."""
+        accounts = [position.account for position in self.channels]
+        return (
+            any(0 < account.funded_ms // 1000 <= tx.time_s for account in accounts)
+            and not any(position.may_await(tx) for position in self.channels)
+            and tx.height is not None
+            and tx.height <= max(account.tip for account in accounts)
+        )
 
     def _place(self, tx: ClosingTx) -> Position | None:
         def misfit(position: Position) -> tuple[bool, int]:

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec import msgpack
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
+from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
+from assent._client.payments.waiting import has_service
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore
-from cluster.errors import StateError, UsageError
+from cluster.errors import ClusterError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened
@@ -34,6 +38,9 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             listed = link.listing(status)
         store_accounts(wallet.ledger, status)
         store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
+        if not has_service(wallet):  # or the books could not explain what invoices have brought
+            with suppress(ClusterError):
+                refresh_invoices(client, wallet)
     return listed
 
 

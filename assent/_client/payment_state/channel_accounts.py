@@ -18,7 +18,7 @@ _OF_CLOSES = """
 t.fee IS NULL AND NOT t.minted AND t.raw <> x'' AND t.txid NOT IN (SELECT txid FROM payment_attempt)
     AND EXISTS (SELECT 1 FROM coin WHERE txid = t.txid AND branch = 1)
 """
-"""Change addresses are never handed out, so only closes and claims pay them from coins that are not the wallet's."""
+"""Change addresses are never handed out, so foreign coins that pay one are nearly always a close or a claim."""
 
 _CLOSING = f"""
 SELECT t.txid, t.raw, t.height, t.at_s, min(c.place), sum(c.sats),

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
+from msgspec import convert
+from msgspec.structs import replace
+
 from assent._client.addresses.addresses import NewAddress, process_address
+from assent._client.books.channels import ChannelFunds
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, UsageError, one_line
 from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
     AddressTaken,
@@ -24,7 +30,7 @@ from cluster.protocol.requests.wallet_payloads import (
     TransactionShown,
 )
 
-__all__ = ["WalletReport", "fetch_payments", "fetch_report", "newest_signed", "take_address"]
+__all__ = ["WalletReport", "fetch_payments", "fetch_report", "newest_signed", "take_address", "with_channels"]
 
 
 class WalletReport(NamedTuple):
@@ -34,6 +40,7 @@ class WalletReport(NamedTuple):
     freshness: Freshness
     history: History
     left_out: int
+    in_other_channels: Mapping[str, ChannelFunds] = {}
 
 
 def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletReport:
@@ -52,6 +59,14 @@ def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletRep
     return WalletReport(
         Balance(service.wallet.charter.name, **named_fields(said.funds)), freshness, history, said.left_out
     )
+
+
+def with_channels(service: ServiceConnection, report: WalletReport) -> WalletReport:
+    """Add what is ours in channels to a report. Raise RelayError if the first device is too old to tell."""
+    said = service.ask(GetChannelFunds(), ChannelFundsShown).wallets
+    funds = {one_line(each.wallet): convert(each, ChannelFunds, from_attributes=True) for each in said}
+    balance = replace(report.balance, in_channels=funds.pop(service.wallet.charter.name, None))
+    return report._replace(balance=balance, in_other_channels=funds)
 
 
 def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[list[PaymentInfo], str]:

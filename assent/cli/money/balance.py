@@ -19,7 +19,7 @@ from assent._client.holdings import Balance, Freshness, History, HistoryEntry, U
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
-from assent.cli.channel_wallets import capacities, in_other_channels
+from assent.cli.channel_wallets import capacities, in_other_channels, warn_of_stale_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
@@ -50,13 +50,17 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance --wallet savings --json
     """
     if (report := _relayed_report(call, wallet)) is not None:
-        _print_balance(call.output, report.balance, report.freshness, {}, {})
+        _print_balance(
+            call.output, report.balance, report.freshness, {}, {} if wallet else report.in_other_channels
+        )
         return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         channels = capacities(synced, wallet)  # first, since the wallet service then stores newer figures
         funds, freshness = holdings.balance(synced), holdings.freshness(synced)
         elsewhere = {} if wallet else in_other_channels(synced)
+        if not channels:  # otherwise their lines show their age
+            warn_of_stale_channels(call, synced)
     _print_balance(call.output, funds, freshness, channels, elsewhere)
 
 
@@ -79,10 +83,11 @@ def _print_balance(
     if not sys.stdout.isatty() and _parts(funds).keys() - {"available", "unconfirmed"}:
         output.talk(_listed(_parts(funds)))
     facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
-    for name, capacity in channels.items():
+    for name in dict.fromkeys((*channels, *elsewhere)):
         held = _channel_parts(elsewhere.get(name))
         owned = [f"wallet {name}, besides its coins: {_listed(held)}"] if held else []
-        for line in map(output.amounts, owned + _capacity_lines(name, capacity)):
+        movable = _capacity_lines(name, channels[name]) if name in channels else []
+        for line in map(output.amounts, owned + movable):
             lines.append(line) if sys.stdout.isatty() else output.talk(line)
     if elsewhere:
         facts["in_other_wallets_channels"] = elsewhere
@@ -139,6 +144,7 @@ def history(call: Call, *, wallet: str) -> None:
         return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
+        warn_of_stale_channels(call, synced)
         _print_history(call.output, holdings.history(synced), holdings.freshness(synced))
 
 

@@ -11,6 +11,7 @@ import click
 
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
 from assent.cli.call import Call, common
+from assent.cli.channel_wallets import warn_of_stale_channels
 from assent.cli.money.options import wallet_option, watching
 from assent.events import Level
 from cluster.errors import UsageError
@@ -55,6 +56,7 @@ def export(
     with watching(call, wallet) as synced:
         if synced.trouble:
             call.output.talk(f"warning: new blocks may be missing: {synced.trouble}", Level.WARNING)
+        warn_of_stale_channels(call, synced)
         lines = csv_lines(synced, period, with_unpaid=with_unpaid)
         if out is not None:
             result = write_csv(lines, out, replace=force)

@@ -17,20 +17,21 @@ from assent._client.payees import PayeeList
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
-from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed
+from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed, with_channels
 from assent.cli.call import Call
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
-from cluster.errors import ConfigError, Refused
+from cluster.errors import ClusterError, ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Network
 
 __all__ = ["bump_relayed", "cancel_relayed", "first_device", "pay_relayed", "relayed_report"]
@@ -49,12 +50,19 @@ def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> Wa
     if read_config(call.locate("client")).chain:
         return None
     try:
-        return fetch_report(first_device(call, wallet), with_history=with_history)
+        service = first_device(call, wallet)
+        report = fetch_report(service, with_history=with_history)
     except RelayError as error:
         call.output.talk(
             f"{error}; reading the chain here instead, which shows no open payments", Level.WARNING
         )
         return None
+    try:
+        return report if with_history else with_channels(service, report)
+    except ClusterError as error:
+        if is_channel_wallet(service.wallet.charter):
+            call.output.talk(f"what is in channels is left out: {error}", Level.WARNING)
+        return report
 
 
 def pay_relayed(

@@ -71,6 +71,13 @@ class GetInvoice(Payload, frozen=True, tag="get-invoice"):
     payment_hash: HexText
 
 
+class CancelInvoice(Payload, frozen=True, tag="cancel-invoice"):
+    """A request to cancel an invoice that the sender has made. A first device before release 14 cannot read it."""
+
+    holder: ShortText
+    payment_hash: HexText
+
+
 class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
     """A payment through channels. The device reads the payee and the amount from `invoice` itself.
 
@@ -124,6 +131,8 @@ class LightningShown(Payload, frozen=True, tag="lightning"):
     wallets: Annotated[tuple[LightningWalletShown, ...], Meta(max_length=MAX_CHANNEL_WALLETS)]
 
 
-InvoiceWishWithoutOwner = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice
+InvoiceWishWithoutOwner = (
+    GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
+)
 InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted
 InvoiceResult = LightningShown | InvoiceQuoted | ChannelPaymentShown | OwnInvoiceShown

@@ -18,8 +18,10 @@ from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
+    ChannelFundsShown,
     ChannelsShown,
     GetAbilities,
+    GetChannelFunds,
     GetChannels,
 )
 from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
@@ -69,7 +71,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 _Harmless = (
     GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels | GetAbilities
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
-    | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms
+    | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms | GetChannelFunds
 )  # fmt: skip
 Wish = _Harmless | ConfirmDraft | PayQuoted
 
@@ -120,6 +122,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 Result = (
     Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | AbilitiesShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
+    | ChannelFundsShown
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)
 

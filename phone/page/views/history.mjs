@@ -6,7 +6,7 @@ import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
 
-const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
+const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
 const SIGNS = { in: "+", out: "−" };
 

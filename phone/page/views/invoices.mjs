@@ -116,6 +116,11 @@ export function invoice(app, { wallet, holder, hash }) {
     await navigator.clipboard.writeText(one.invoice);
     copied.textContent = t("receive.copied");
   };
+  const cancel = async () => {
+    known.set(`invoice ${hash}`, await app.phone.act("cancel-invoice", { wallet, holder, hash }));
+    app.chores.reset();
+    await app.again();
+  };
   return {
     title: t(`invoice.${status}.title`),
     lead: t(`invoice.${status}.lead`, { length: until(one.expires_ms) }),
@@ -127,6 +132,7 @@ export function invoice(app, { wallet, holder, hash }) {
         claim("spend.invoice-says", one.words),
         isOpen && one.qr.length > 0 && qr(one.qr, t("invoice.qr"))),
       folded(t("invoice.text"), address(one.invoice)),
+      isOpen && button(t("invoice.cancel"), cancel, "no"),
       el("small", {}, t("invoice.reported", { first: firstDevice() })),
       copied,
     ],

@@ -2,11 +2,12 @@
 // Each stage has the texts stage.NAME.short, .title and .lead.
 import { isBlocked } from "./still.mjs";
 
-// "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
+// "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not. With "moved", it is still ours.
 const TONES = {
   open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended", "ln-queued", "ln-approved", "ln-sending", "ln-unproven"],
   out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due", "ln-paid"],
   in: ["incoming", "received"],
+  moved: ["moved"],
   stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted", "ln-failed"],
 };
 
@@ -43,8 +44,9 @@ export function stageOfPayment(payment) {
 }
 
 // `asked` and `failed` come only from a first device of release 3.
-export function stageOfEntry({ state, sats, fee_sats: fee }) {
+export function stageOfEntry({ state, sats, fee_sats: fee, is_move: isMove }) {
   if (["reverted", "failed"].includes(state)) return state;
+  if (isMove && state === "confirmed") return "moved";
   if (sats > 0) return state === "confirmed" ? "received" : "incoming";
   if (-sats === fee) return "fee-only";
   return state === "asked" ? "waiting" : ["confirmed", "signed"].includes(state) ? state : "broadcast";

@@ -86,7 +86,7 @@ const confirmation = ({ confirmations: count, confirmedMs }) => [confirmedMs && 
 const list = (...steps) => el("ol", { class: "timeline", "aria-label": t("timeline.title") }, steps);
 
 function ofDeposit(one) {
-  const last = one.stage === "reverted" ? step("stopped", t("stage.reverted.short")) : named(one.stage === "received" ? "done" : "now", "confirmed", confirmation(one));
+  const last = one.stage === "reverted" ? step("stopped", t("stage.reverted.short")) : named(one.stage === "incoming" ? "now" : "done", "confirmed", confirmation(one));
   return list(step("done", t("timeline.seen")), last);
 }
 
@@ -101,7 +101,7 @@ function ofChannelPayment(one) {
 
 export function timeline(one) {
   if (one.isByChannel) return ofChannelPayment(one);
-  if (["incoming", "received", "reverted"].includes(one.stage)) return ofDeposit(one);
+  if (["incoming", "received", "moved", "reverted"].includes(one.stage)) return ofDeposit(one);
   const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended", "swap-refund-due"].includes(one.stage);
   const state = (at) => (at < done ? "done" : at > done || one.stage === "queued" ? "later" : isStopped ? "missed" : "now");
   const asked = [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)];

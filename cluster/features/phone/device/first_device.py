@@ -13,6 +13,7 @@ from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
     Holdings,
@@ -31,6 +32,7 @@ from cluster.protocol.requests.wallet_payloads import (
     PriceShown,
     TransactionShown,
 )
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 
 if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
@@ -48,6 +50,9 @@ __all__ = [
 
 HOLDINGS, OVERVIEW = "holdings/", "overview/"
 """The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
+
+MOVES = "moves/"
+"""The storage key prefix for the `ChannelFundsShown` that goes with a channel wallet's overview."""
 
 PRICE = "price"
 """The storage key of the first device's last `PriceShown`."""
@@ -100,13 +105,18 @@ class FirstDevice:
         """Fetch and store the wallet's balance and history."""
         _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
         wallet_id, record = wallet.wallet_id.hex(), OverviewRecord(self.world.now().wall_ms, overview)
-        await self.journal.commit(things={HOLDINGS + wallet_id: b"", OVERVIEW + wallet_id: encode(record)})
+        things = {HOLDINGS + wallet_id: b"", OVERVIEW + wallet_id: encode(record)}
+        if is_channel_wallet(wallet.charter) and (
+            MOVES + wallet_id not in self.journal.things or overview.history != self.history(wallet)
+        ):
+            things[MOVES + wallet_id] = encode(await self._channel_funds(wallet))
+        await self.journal.commit(things=things)
         return overview
 
     def cached(self, wallet: Wallet) -> Facts:
         """Return the stored balance and history for the page, or {} if there are none."""
         if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
-            return overview_facts(decode(raw, OverviewRecord))
+            return overview_facts(decode(raw, OverviewRecord), self._moves(wallet))
         if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
             return _holdings_facts(decode(raw, HoldingsRecord))
         return {}
@@ -136,6 +146,19 @@ class FirstDevice:
             return {}
         return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
 
+    async def _channel_funds(self, wallet: Wallet) -> ChannelFundsShown:
+        try:
+            return (await self.ask(wallet, GetChannelFunds(), ChannelFundsShown))[1]
+        except PeerError as error:
+            if error.code != "upgrade-needed":
+                raise
+            return ChannelFundsShown()
+
+    def _moves(self, wallet: Wallet) -> tuple[str, ...]:
+        raw = self.journal.things.get(MOVES + wallet.wallet_id.hex())
+        wallets = decode(raw, ChannelFundsShown).wallets if raw else ()
+        return next((each.moves for each in wallets if each.wallet == wallet.charter.name), ())
+
     def _question(self, wallet: Wallet, wish: Wish) -> bytes:
         request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish)
         return write_phone_request(request, self.running.identity, self.running.roster)
@@ -151,11 +174,18 @@ def payment_facts(payment: PaymentShown) -> Facts:
     }
 
 
-def overview_facts(cached: OverviewRecord) -> Facts:
-    """Return a wallet's balance and history for the page."""
+def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts:
+    """Return a wallet's balance and history for the page. `moves` are txids that open or close a channel."""
     said = cached.said
     payments = [payment_facts(payment) for payment in said.payments]
-    return {**fields_of(said), **fields_of(said.funds), "payments": payments, "at_ms": cached.at_ms}
+    history = [
+        fields_of(entry) | ({"is_move": True} if entry.txid in moves else {}) for entry in said.history
+    ]
+    return (
+        fields_of(said)
+        | fields_of(said.funds)
+        | {"payments": payments, "history": history, "at_ms": cached.at_ms}
+    )
 
 
 def _holdings_facts(cached: HoldingsRecord) -> Facts:

@@ -55,7 +55,8 @@ class InvoiceActs:
             case wallet_acts.MakeInvoice():
                 return await self.make(act.wallet, act.holder, act.amount, act.note)
             case wallet_acts.GetInvoice():
-                return await self.invoice(act.wallet, act.holder, act.hash)
+                cancels = isinstance(act, wallet_acts.CancelInvoice)
+                return await self.invoice(act.wallet, act.holder, act.hash, cancels=cancels)
 
     async def overview(self, name: str, *, fresh: bool) -> Facts:
         """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""
@@ -116,9 +117,10 @@ class InvoiceActs:
             )
         return {**facts, "qr": _qr_rows(shown.invoice)}
 
-    async def invoice(self, name: str, holder: str, payment_hash: str) -> Facts:
-        """Fetch one of the wallet's own invoices, with its QR code."""
-        shown = await self._ask(name, payloads.GetInvoice(holder, payment_hash), payloads.OwnInvoiceShown)
+    async def invoice(self, name: str, holder: str, payment_hash: str, *, cancels: bool = False) -> Facts:
+        """Fetch or cancel one of the wallet's own invoices, and return it with its QR code."""
+        wish = (payloads.CancelInvoice if cancels else payloads.GetInvoice)(holder, payment_hash)
+        shown = await self._ask(name, wish, payloads.OwnInvoiceShown)
         facts = self._own_facts(name, shown)
         if facts["hash"] != payment_hash:
             raise _about_another("invoice")

@@ -14,7 +14,7 @@ from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsS
 __all__ = ["KnownChannels"]
 
 _ASK_OLDER_MS = 300_000
-"""How often a first device that has not told the abilities is asked again. An older one takes long to refuse."""
+"""How often a first device that cannot read `GetAbilities` is asked again. It refuses, and records no fault."""
 
 
 class KnownChannels:
@@ -47,11 +47,12 @@ class KnownChannels:
         """Suppress the error of a first device that has just listed the channels, and may be too old for more."""
         try:
             yield
-        except ClusterError:
+        except ClusterError as error:
             if self.gets_abilities:
                 self.gets_abilities = False
                 raise
-            self._ask_at_ms = now_ms + _ASK_OLDER_MS
+            if error.code in {"upgrade-needed", "invalid-field"}:  # the second is from an older node
+                self._ask_at_ms = now_ms + _ASK_OLDER_MS
 
     def facts(self) -> Facts:
         """Return the wallets for the page. `at_ms` is 0 for one whose host has never answered."""

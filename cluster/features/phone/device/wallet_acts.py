@@ -156,7 +156,11 @@ class GetInvoice(AboutWallet, frozen=True, tag="invoice"):
     hash: HexText
 
 
-AboutInvoices = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice
+class CancelInvoice(GetInvoice, frozen=True, tag="cancel-invoice"):
+    """Cancel an invoice that this device has created."""
+
+
+AboutInvoices = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
 AboutDrafts = Draft | GetFees | DraftBump | DraftCancel
 WalletAct = (
     GetPrice | GetAlarms | DismissAlarm | GetHoldings | ListChannels | GetPayment | NewAddress | PaymentLink

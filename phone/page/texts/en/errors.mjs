@@ -43,6 +43,8 @@ export default {
   "error.invalid-fee-rate": "Enter a number of sat/vB above zero, such as 3 or 2.5.",
   "error.cancel-unverified": "This device cannot check that the payment would really be cancelled. Cancel it on the computer that made the wallet.",
   "error.wallet-moved": "This wallet has been moved. Receive into the wallet that replaces it.",
+  "error.not-your-invoice": "The invoice is still open. Cancel it where it was created.",
+  "error.invoice-being-paid": "The invoice is just being paid, so it cannot be cancelled.",
   "error.wallet-unsafe": "No invoice was created. A stolen device still has a key share of this wallet.",
   "error.wallet-frozen": "This wallet is frozen, so nothing was sent. “Freeze and recover” in Settings shows who froze it, and until when.",
   "error.stale-draft.refused": "Somebody has refused a payment to this payee, so nothing was started. Go back and review it again to see who.",

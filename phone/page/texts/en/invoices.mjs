@@ -68,9 +68,10 @@ export default {
   "invoice.expired.lead": "Create a new invoice if the payment is still wanted.",
   "invoice.cancelled.short": "Cancelled",
   "invoice.cancelled.title": "Cancelled",
-  "invoice.cancelled.lead": "It can no longer be paid. Create a new invoice if the payment is still wanted.",
+  "invoice.cancelled.lead": "It can no longer be paid. If the payer claims to have paid it before, ask for the receipt.",
   "invoice.qr": "QR code of the Lightning invoice",
   "invoice.text": "The invoice",
   "invoice.copy": "Copy the invoice",
+  "invoice.cancel": "Cancel the invoice",
   "invoice.reported": "The invoice and its status come from {first}. This device has checked the amount, but cannot check whom it pays.",
 };
