@@ -21,8 +21,6 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from itertools import product
 
-from msgspec import structs
-
 from policy.exposure.answers import ALONE, Answer, Member, Need, facts_for, fitting_tier
 from policy.exposure.bands import Cell, Quorum, cells, satisfied, smallest, subsets
 from policy.exposure.circumstances import Circumstance
@@ -33,7 +31,7 @@ from policy.exposure.rehearsal import Rehearsal
 from policy.exposure.relaxing import faces, unchecked
 from policy.judging.channel_parts import with_quorum
 from policy.judging.facts import WalletFacts
-from policy.judging.velocity import node_part
+from policy.judging.velocity import node_part, payments_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Window
@@ -182,14 +180,14 @@ def _of_rule(
         if place.scripts is None:
             return
         times, name = times * place.scripts, f"{name}/{place.name}"
-    total, count = rule.sum_sats, rule.count
+    total, count, part = rule.sum_sats, rule.count, node_part
     if rule.per is Per.KIND and place.by_channel:
         # The files do not say how many members may be hostile. The most gives a member the largest part.
-        wallet = structs.replace(wallet, t=with_quorum(wallet, wallet.n).w)
+        wallet, part = with_quorum(wallet, wallet.n), payments_part
     yield Budget(
         name,
-        None if total is None else node_part(total, layer, wallet) * times,
-        None if count is None else node_part(count, layer, wallet) * times,
+        None if total is None else part(total, layer, wallet) * times,
+        None if count is None else part(count, layer, wallet) * times,
         times,
     )
 
