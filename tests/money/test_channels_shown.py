@@ -238,7 +238,9 @@ def test_a_client_without_a_channel_wallet_shows_none_and_loads_no_channel_code(
 
 
 def test_a_real_host_answers_with_its_members(home, pocket):
-    host_of(home.world.seats["coord"].machine).attach(NODE_KEY, "127.0.0.1:9735", Shelf(), Graph())
+    real = host_of(home.world.seats["coord"].machine)
+    real.attach(NODE_KEY, "127.0.0.1:9735", Shelf(), Graph())
+    real.note_listening("127.0.0.1:9735", "")
     home.world.run(ms=2_000)
     [listed] = assent.Wallet.open("client", passphrase=SECRET).channels()
     assert (listed.node_id, listed.listens, listed.channels) == (NODE_ID.hex(), "127.0.0.1:9735", ())

@@ -122,6 +122,8 @@ def test_an_invoice_is_created_once_for_its_key_and_listed_in_pages(pocket, host
 
 
 def test_a_program_is_warned_of_an_invoice_that_cannot_be_paid_now(pocket, host, monkeypatch):
+    host.hosted = replace(host.hosted, trouble=None)
+    host.status = replace(host.status, channels=(host.hosted,))
     with PaperApi(pocket).running() as api:
         till = of_channels(api.client("receive", "read"))
 
@@ -130,13 +132,13 @@ def test_a_program_is_warned_of_an_invoice_that_cannot_be_paid_now(pocket, host,
                 each["code"] for each in till.post("invoices", {"key": key, "amount_msat": msat})["warnings"]
             ]
 
-        assert warned("asleep", 1_000) == ["members-asleep"]
+        assert warned("asleep", 1_000) == ["too-little-capacity", "members-asleep"]
         host.status = replace(host.status, awake=(0, 1, 2))
         with monkeypatch.context() as patch:  # the figures that a running service has stored are out of date
             patch.setattr("assent._client.channels.invoices.invoicing.has_service", lambda wallet: True)
             assert (warned("fine", 1_000), warned("large", 10**9)) == ([], ["too-little-capacity"])
         host.status = replace(host.status, channels=(replace(host.hosted, is_connected=False),))
-        assert warned("away", 1_000) == ["peer-away"]
+        assert warned("away", 1_000) == ["too-little-capacity", "peer-away"]
         assert [each["code"] for each in till.get("/v1/channels")["wallets"][0]["warnings"]] == ["peer-away"]
 
 
