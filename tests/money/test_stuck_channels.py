@@ -271,6 +271,7 @@ def test_a_funding_that_moves_after_the_peer_took_it_as_confirmed_is_a_finding()
     cluster.mine(8)
     cluster.wait_for(Phase.OPEN)
     cluster.run(ms=6_000)
+    assert ["open another" in each.message for each in totals_of(cluster.status(), 3).warnings] == [True] * 2
     for height in (first_height, first_height + 2):
         scid = send_terms(cluster, height=height)
         [[hint]] = read_payable(cluster.invoice(1_000_000).invoice, "regtest").hints

@@ -168,10 +168,12 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
     covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
     least_msat = max(1, terms.ours.limits.htlc_min_msat, forwarding.min_msat)
     min_send_msat, sendable_msat = sending_range_msat(channel)
+    # lnd sends no terms for a funding that has left the block in which it took it as confirmed.
+    no_hint = replace(_NO_HINT, do="close it and open another") if facts.reorganised else _NO_HINT
     limits = (
         (facts.is_frozen, _FROZEN),
         (not (our_slots and their_slots), _BUSY),
-        (facts.forwarding is None and most_msat >= least_msat, _NO_HINT),
+        (facts.forwarding is None and most_msat >= least_msat, no_hint),
         (forwarding.is_disabled and most_msat >= least_msat, _DISABLED),
     )
     return replace(
