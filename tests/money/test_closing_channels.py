@@ -95,6 +95,12 @@ def test_a_forced_close_that_no_backend_took_is_no_success(purse, fault):
     assert ("nodes refuse" in close(purse, None, fails=5)) == isinstance(fault, NotTaken)
 
 
+def test_a_refused_forced_close_names_both_causes_after_the_longest_reason(purse):
+    purse.cluster.refused_fees, purse.cluster.fault = range(10**6), NotTaken("conflict " * 99)
+    text = close(purse, None, fails=5)
+    assert "the peer's commitment" in text and "Core 28 or later" in text
+
+
 def test_a_close_names_the_payment_that_it_waits_for(purse):
     cluster = purse.cluster
     cluster.peer.network.is_holding = True

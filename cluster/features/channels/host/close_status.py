@@ -112,8 +112,9 @@ def _remedy(hosted: Hosted) -> str:
     note, channel = hosted.note, hosted.channel
     if note.exit_tx:
         return (
-            "the members keep offering it, so leave them on, keep a confirmed coin in the channel wallet, and "
-            "if its fee is too low give one of them Bitcoin Core 28 or later"
+            "the peer's commitment may be in the mempool instead, and either closes the channel, so leave the "
+            "members on and keep a confirmed coin in the channel wallet; only if ours is below the mempool's "
+            "minimum fee, give a member Bitcoin Core 28 or later"
         )
     # A replacement pays for its own size on top of the fee that it replaces (BIP 125).
     least_rate = -(-_best_fee_sats(hosted) // CLOSE_VSIZE) + 1 if note.mutual_tx else 1
