@@ -127,7 +127,10 @@ class Intake:
 
     def _loading(self) -> Loading | None:
         sources, known = self._sources.values(), len(self._graph.channels)
-        missing = [source.missing for source in sources if source.answers_queries and not source.has_finished]
+        awaited = [source for source in sources if source.answers_queries and not source.has_finished]
+        if any(source.has_finished for source in sources):  # a peer may list channels that it never sends
+            awaited = [source for source in awaited if source.resume_s == RESUME_S]
+        missing = [source.missing for source in awaited]
         return Loading(known, max(missing)) if any(missing) or (missing and not known) else None
 
     def _compare_lists(self) -> None:

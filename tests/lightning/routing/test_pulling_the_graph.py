@@ -152,3 +152,10 @@ def test_an_empty_or_partial_list_marks_nothing(changes):
     peer.scids, peer.changes = ALL[1:], changes
     graph = host.pull_again().run(ANSWER_S).graph
     assert (graph.unlisted, len(graph.channels)) == (frozenset(), len(ALL))
+
+
+def test_a_peer_that_withholds_what_it_lists_does_not_keep_the_graph_loading():
+    liar = Peer(range(2, 10**6))
+    liar.scids = range(100, 200)
+    host = Host(Peer(), liar).run(ANSWER_S + 2)
+    assert host.graph.loading is None and host.run(RESUME_S + 2).graph.loading is None
