@@ -24,7 +24,14 @@ class Meeting:
         # Leaving out a meeting can only harm the members, so this may trust what they say of their duties.
         if is_pending or self._has_work():
             self._talk(members.now.monotonic_ms + SPREAD_MS * is_pending)
-        return bool([i for i in self.present if members.broadcast(i)]) or members.has_news
+        has_sent = self._broadcast()
+        if any(members.refused[i] for i in self.present) and self._has_work():
+            self._talk(0)
+            has_sent |= self._broadcast()
+        return has_sent or members.has_news
+
+    def _broadcast(self):
+        return bool([i for i in self.present if self.members.broadcast(i)])
 
     def _talk(self, least_ms):
         members, linked, has_news = self.members, {}, False

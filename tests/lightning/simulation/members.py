@@ -7,6 +7,7 @@ from worlds.channel_members import HOST, Nodes
 from worlds.watch import Watch
 from worlds.world import Seat
 
+from cluster.features.channels.process.watch import _note_refusals
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import Orders
 from cluster.features.channels.protocol.reports import Replies
@@ -45,7 +46,7 @@ class Members(Nodes):
         }
         self.commits = {i: list(start.commits.get(i, ())) for i in honest}
         self.asleep, self.crash_in, self.wire, self.has_news = set(), 0, deque(), False
-        self._seen, self.claims = {}, {}
+        self.refused, self._seen, self.claims = {}, {}, {}
         """The kind of each claim that a member has broadcast, by txid."""
 
     def member(self, i):
@@ -94,6 +95,7 @@ class Members(Nodes):
         # No coordinator answers, so greetings and rollback queries would only cost time.
         self.node(name)._hello_at_ms = self.node(name).heads._query.asked_ms = 2**62
         self._seen.pop(i, None)
+        self.refused[i] = {}
         self.crash_in = crash_in
         self.run.booted(i)
 
@@ -153,11 +155,11 @@ class Members(Nodes):
         """Do what a node's chain threads do."""
         chain, claiming = self.run.chain, self.member(i).claiming
         for _ in range(2):  # the script of the second level follows from the first look
-            work, seen = claiming.chain_work(), self._seen.get(i)
-            key = chain.version, work.watches, dict(work.second_scripts)
+            work, seen, refused = claiming.chain_work(), self._seen.get(i), dict(self.refused[i])
+            key = chain.version, work.watches, dict(work.second_scripts), refused
             if seen is None or seen[0] != key:
                 traces = {watch.channel: self._trace(watch, work.second_scripts) for watch in work.watches}
-                self._seen[i] = key, Sight(chain.tip, self.run.feerate, traces, self._coins())
+                self._seen[i] = key, Sight(chain.tip, self.run.feerate, traces, self._coins(), {}, refused)
             claiming.see(self._seen[i][1], self.now)
             if (seen is None or seen[0][0] != chain.version) and not self.act(
                 i, "receive_chain", self._report()
@@ -169,11 +171,17 @@ class Members(Nodes):
         """Offer all that a member holds, and return True if some of it is new to the mempool."""
         self.look(i)
         held, traces = self.member(i).claiming.chain_work().held, self._seen[i][1].traces
-        self.claims |= {
-            each.tx.txid(): str(each.kind) for items in held.values() for each in items if each.kind
-        }
+        claims = {each.tx.txid(): each for items in held.values() for each in items if each.kind}
+        remote = {txid for txid, each in claims.items() if each.is_remote_anchor}
+        self.claims |= {txid: "remote-" * (txid in remote) + each.kind for txid, each in claims.items()}
         offered = [tx for key in held for tx in unconfirmed(held[key], traces.get(key))]
-        return bool([tx for tx in offered if self.run.broadcast(tx)])
+        new, chain = [tx for tx in offered if self.run.broadcast(tx)], self.run.chain
+        failed = {tx.txid() for tx in offered} - chain.mempool.keys()
+        _note_refusals(self.refused[i], offered, failed, remote, chain.tip)
+        if not offered:
+            self.refused[i].clear()
+        self.look(i)
+        return bool(new)
 
     def _trace(self, watch, second_scripts):
         trace = Trace(watch)

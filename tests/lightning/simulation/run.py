@@ -45,7 +45,7 @@ class Run:
         )
         self.host, self.thief, self.liar = (
             Host(self, start.state, start.certificate),
-            Thief(self),
+            Thief(self, pins=Random(f"pins {seed}").random() < 0.7),
             Liar(self, Random(f"liar {seed}")),
         )
         self.lies, self.reorgs = bool(hostile) and random.random() < 0.4, random.choice((0, 0, 1, 2))
@@ -87,10 +87,10 @@ class Run:
         return self.payees[payment_hash]
 
     def broadcast(self, tx):
-        """Take a member's transaction, which the adversary reads. Return True if it is new to the mempool."""
+        """Take a member's transaction, which the adversary reads. Return True if the mempool has changed."""
         self.loot.note_items(item for spend in tx.inputs for item in spend.witness)
         was_empty = not self.chain.mempool
-        if not self.chain.offer(tx):
+        if not self.chain.offer(self.thief.in_place_of(tx) if self._is_close(tx) else tx):
             return False
         if was_empty:
             self._confirm_at = self.chain.tip + self.luck.choice((1, 1, 1, 2, 3))

@@ -15,7 +15,7 @@ from tests.lightning.simulation.rules import RULES, run_without
 from tests.lightning.simulation.seeds import SHAPES, Outcome, plots_of
 
 CHOSEN = os.environ.get("ASSENT_CHANNEL_SEEDS")
-SEEDS = seeds_of(CHOSEN) if CHOSEN else (1, 2, 3, 5, 7, 8, 10, 11, 12, 13)
+SEEDS = seeds_of(CHOSEN) if CHOSEN else (1, 2, 3, 5, 7, 8, 10, 11, 12, 13, 268, 326)
 
 PINNED = {
     "w-vouches": 72,
@@ -70,6 +70,7 @@ def test_the_runs_are_not_idle():
         "close by the peer's revoked commitment",
         "claim: justice",
         "claim: htlc-success",
+        "claim: remote-anchor",
         "claim: remote-success",
         "crashes",
         "lies in exits and claims",

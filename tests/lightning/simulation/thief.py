@@ -18,13 +18,15 @@ LIVE, REVOKED = "the peer's commitment", "the peer's revoked commitment"
 class Thief:
     """It publishes a close at `close_at`, or with `front_runs` as soon as the mempool has ours.
 
+    If it also `pins`, its close reaches the mempool just before ours, which is then refused.
     `style` says when it takes what a preimage gives it: "early", in a "race" with the members' claim, or "never".
     """
 
-    def __init__(self, run):
+    def __init__(self, run, *, pins):
         self.run, self.chain, self.loot, random = run, run.chain, run.loot, run.random
         self.close_at, self.front_runs, self.wish = NEVER, random.random() < 0.3, None
         self.style = random.choice(("early", "race", "race", "never"))
+        self._pins, self._pinned = pins, None
         self.kinds = {}
         """What each spend of the funding coin is, by txid."""
 
@@ -40,7 +42,14 @@ class Thief:
         is_raced = self.front_runs and self._is_claimed(self.run.outside.funding)
         if height < self.close_at and not is_raced:
             return []
-        return [self._close()]
+        pinned, self._pinned = self._pinned, None
+        return [pinned or self._close()]
+
+    def in_place_of(self, close):
+        """Return what the mempool gets when a member offers a spend of the funding coin."""
+        if self.front_runs and self._pins and not self._is_claimed(self.run.outside.funding):
+            self._pinned = self._close()
+        return self._pinned or close
 
     def _close(self):
         """Choose a spend of the funding coin. Whatever it should never have got comes first."""
