@@ -104,6 +104,15 @@ class Pricing:
         parent = self.duty.parent
         return self._local is None or (parent is not None and parent.inputs[0].outpoint in self._refused)
 
+    @property
+    def kept_coins(self) -> list[Outpoint]:
+        """The coins of the held claim that no less urgent one may take.
+
+        The child of our commitment keeps them for its channel, or a leader could block more with each of the peer's.
+        """
+        has_rival = self._local is not None and self._local.held is not None
+        return [] if self.held is None or has_rival else fee_coins_of(self.held.tx)
+
     def limit_sats(self, coins: int) -> int:
         """Return the highest fee that the member signs for a claim with this number of wallet coins."""
         limit_sats, urgent_sats = self._fee_sats(2 * self._bid_rate(self.steps), coins), self.duty.urgent_sats

@@ -234,8 +234,13 @@ def our_commitment(channel: Channel, txid: bytes) -> Commitment | None:
     return next((ours for ours in our_commitments(channel) if ours.tx.txid() == txid), None)
 
 
-def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -> bool:
-    """Return True if `tx`, which cost the wallet `leaving_sats`, is an anchor child that members may have signed."""
+def is_anchor_child(
+    group: Group, channel: Channel, tx: Tx, leaving_sats: int, trace: Trace | None = None
+) -> bool:
+    """Return True if `tx`, which cost the wallet `leaving_sats`, is an anchor child that members may have signed.
+
+    `trace` shows the mined commitment, which the peer may have revoked since, or this member may never have known.
+    """
     script = keys.closing_script(group, channel.proposal.closing_index)
     if len(tx.inputs) > 1 + MAX_FEE_COINS or [output.script for output in tx.outputs] != [script]:
         return False
@@ -244,7 +249,12 @@ def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -
         for ours in our_commitments(channel)
         for duty in _anchor_duties(group, channel, ours, [o.htlc for o in ours.htlcs if not o.htlc.is_ours])
     )
-    return any(duty.source.spend == tx.inputs[0] and leaving_sats <= most_fee_sats(duty) for duty in duties)
+    anchors = [duty.source.spend.outpoint for duty in duties if leaving_sats <= most_fee_sats(duty)]
+    if anchors and trace is not None and trace.closing is not None:
+        mined, tree = trace.closing.tx, scripts.remote_anchor_of(_terms(channel).ours.keys.payment)
+        if (vout := mined.find(tree.script)) is not None:
+            anchors.append((mined.txid(), vout))
+    return any(tx.inputs[0] == Input(*anchor, REPLACEABLE) for anchor in anchors)
 
 
 def is_second_level(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -> bool:

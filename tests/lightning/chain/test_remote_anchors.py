@@ -10,6 +10,8 @@ from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc
 from chain.source import NoEvidence, NotTaken
 from cluster.features.channels.process.watch import _broadcast
 from cluster.features.channels.protocol.orders import AskClaimNonces, ClaimParts, Refused, SignClaim
+from cluster.features.channels.signer import outlook
+from cluster.signer.judge.chain_report import Spent
 from curve import schnorr_verify
 from lightning.bolt3.tx import Tx
 from lightning.claim_fees import fee_coins_of
@@ -180,3 +182,39 @@ def test_a_member_that_slept_takes_only_a_true_child_for_no_theft(world):
     theft = replace(child, outputs=(replace(child.outputs[0], script=PEER_SCRIPT),))
     cases = (child, child.fee_sats()), (child, 60_001), (theft, child.fee_sats())
     assert [is_anchor_child(world.parties.group, world.channel, *it) for it in cases] == [True, False, False]
+
+
+def test_a_child_is_no_theft_after_the_peer_has_revoked_its_commitment(world):
+    world.act()
+    child, sleeper = world.child.witnessed((), ()), Watcher(world.parties, 0)
+    world.members[0] = sleeper
+    world.set(theirs=world.channel.theirs[1:])
+    world.mine(world.first, world.child)
+    theft = replace(child, outputs=(replace(child.outputs[0], script=PEER_SCRIPT),))
+    of_another_output = replace(child, inputs=(replace(child.inputs[0], vout=2), child.inputs[1]))
+    cases = (theft, 1_000), (of_another_output, 1_000), (child, 60_001), (child, child.fee_sats())
+    spends = [Spent(tx.txid(), tx.to_bytes(), (), sats, 0, ()) for tx, sats in cases]
+    assert [sleeper.claiming.recognises(it, sleeper.turn(world.now)) for it in spends] == [False] * 3 + [True]
+
+
+def test_a_leader_cannot_keep_further_coins_from_another_channel_with_these_children(world):
+    def with_other_coin(_, claims):
+        return [it if it.vout is None else replace(it, fee_coins=(world.coins[1],)) for it in claims]
+
+    other = world.open()
+    world.act(says=with_other_coin)
+    assert fee_coins_of(world.child) == [world.coins[1]]
+    world.publish(world.parties.commitment(other, is_ours=True), other)
+    [claim] = [it for it in world.report().claims if it.channel == other.id]
+    assert claim.fee_coins == (world.coins[1],) and not isinstance(world.ask(claim), Refused)
+    del world.refused[world.coins[0]]
+    [third] = world.give(70_000)
+    assert [it.fee_coins for it in world.report().claims if it.channel == other.id] == [(third,)]
+
+
+def test_children_that_nobody_signs_crowd_no_claim_out_of_a_report(world, monkeypatch):
+    monkeypatch.setattr(outlook, "MAX_CLAIMS", 3)
+    world.send()
+    other = world.open()
+    world.publish(world.parties.commitment(other, is_ours=True), other)
+    assert [it.channel for it in world.report().claims] == [world.channel.id, other.id, world.channel.id]

@@ -241,9 +241,11 @@ class Claiming:
             return False
         group, channels = self._membership.group, self._membership.channels
         is_held = any(item.tx.txid() == spent.txid for held in self._held.values() for item in held)
-        kinds = is_anchor_child, is_second_level
+        traces = self._sight.traces if self._sight else {}
         if not is_held and not any(
-            is_it(group, each, tx, spent.leaving_sats) for each in channels for is_it in kinds
+            is_anchor_child(group, each, tx, spent.leaving_sats, traces.get(each.id))
+            or is_second_level(group, each, tx, spent.leaving_sats)
+            for each in channels
         ):
             return False
         # The chain backend may report the spend again when the channel has left the state.

@@ -9,7 +9,7 @@ from functools import cached_property
 from cluster.features.channels.signer.membership import Membership
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing
+from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import htlc_facts, overdue
@@ -100,7 +100,7 @@ class Outlook:
         for pricing, claim in self._proposals if duty.kind.needs_coins else ():
             if self._urgency(pricing.duty) < self._urgency(duty):
                 kept.update(claim.fee_coins if claim else ())
-                kept.update(spend.outpoint for spend in (pricing.held.tx.inputs if pricing.held else ()))
+                kept.update(pricing.kept_coins)
         return kept
 
     @cached_property
@@ -174,7 +174,9 @@ class Outlook:
     def _claims(self) -> tuple[Claim, ...]:
         claims: list[Claim] = []
         clues = 0
-        for claim in (claim for _, claim in self._proposals if claim is not None):
+        # Older members sign no child for a commitment of the peer, so those could stay in the report for long.
+        ordered = sorted(self._proposals, key=lambda pair: pair[0].duty.is_remote_anchor)
+        for claim in (claim for _, claim in ordered if claim is not None):
             clues += len(claim.htlcs)
             if len(claims) == MAX_CLAIMS or clues > MAX_CLUES:
                 break
@@ -186,12 +188,15 @@ class Outlook:
         """Each wanted duty and its claim, the most urgent first. No two that can both confirm share a coin."""
         pricings = [pricing for listed in self._pricings.values() for pricing in listed if pricing.is_wanted]
         pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
-        users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
+        users = {coin: p.duty for p in reversed(pricings) for coin in p.kept_coins}
+        spenders = {coin: p.duty for p in reversed(pricings) if p.held for coin in fee_coins_of(p.held.tx)}
         proposals = []
         for pricing in pricings:
             duty, urgency = pricing.duty, self._urgency(pricing.duty)
             busy = {outpoint: user for outpoint, user in users.items() if _can_both_confirm(user, duty)}
-            claim = pricing.propose(busy)
+            claim = pricing.propose(
+                {c for c, it in (spenders | users).items() if _can_both_confirm(it, duty)}
+            )
             if claim is None and duty.kind.needs_coins:  # a less urgent claim does not keep the last coin
                 claim = pricing.propose({c for c, user in busy.items() if self._urgency(user) <= urgency})
             users.update(dict.fromkeys(claim.fee_coins if claim else (), duty))
