@@ -4,8 +4,9 @@ from hashlib import sha256
 
 import pytest
 from stored.archives import RELEASE
-from stored.channels.record import LISTENERS, PUSH_MSAT, RECEIVED_MSAT, RETURNED, SENT_MSAT
+from stored.channels.record import LISTENERS, PUSH_MSAT, RECEIVED_MSAT, RETURNED, SENT_MSAT, record
 from stored.stored_channels import Reopened
+from worlds import nested
 from worlds.channel_members import HOST, OTHER
 
 from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices, Progress
@@ -101,3 +102,9 @@ def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(re
         assert [note.channel for note in kept.notes] == [cluster.channel_id]
         assert kept.identity.startswith(cluster.node_id)
         assert not cluster.member(name).membership.continuity.is_lost
+
+
+def test_the_script_can_record_this_version(monkeypatch):
+    monkeypatch.setattr(nested, "_drawn", nested._drawn)  # the script replaces it
+    sample = record(RELEASE)
+    assert (len(sample.sent), len(sample.invoices)) == (len(SENT_MSAT), len(RECEIVED_MSAT))

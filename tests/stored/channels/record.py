@@ -93,6 +93,7 @@ def with_listeners_and_a_return():
     roll_back(cluster, RETURNED, disk)
     cluster.wait(lambda: cluster.member(RETURNED).membership.is_ready)
     cluster.wait(lambda: all(cluster.standing(name).can_do_without_host for name in cluster.node_names))
+    cluster.run(ms=2_000)  # the restored member pays only invoices that are dated after its return
     return cluster
 
 
