@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 
-from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.channels.current_capacity import current_capacity
-from assent._client.channels.overview import channel_wallet_ids
+from assent._client.channels.overview import channel_wallet_ids, stored_channel_wallets
 from assent._client.channels.stored_capacity import Capacity, read_capacity
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
@@ -25,8 +24,8 @@ from policy.profile.wording import remaining
 
 __all__ = [
     "capacities",
+    "channel_wallet_names",
     "channel_wallets",
-    "in_other_channels",
     "only_payer",
     "wallet_with_payment",
     "wallets_with_payments",
@@ -59,12 +58,10 @@ def capacities(synced: SyncedWallet, only: str) -> dict[str, Capacity | None]:
     return {name: current_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
 
 
-def in_other_channels(synced: SyncedWallet) -> dict[str, ChannelFunds]:
-    """Return what is ours in the channels of the client's other wallets."""
-    own = synced.known.wallet.charter.name
-    others = {name: known for name, known in synced.channel_wallets.items() if name != own}
-    ledgers = _ledgers(synced.ledger.party, others)
-    return {name: funds for name, ledger in ledgers if (funds := channel_funds(ledger))}
+def channel_wallet_names(call: Call) -> list[str]:
+    """Return the names of the channel wallets that this client or viewer knows."""
+    datadir = call.locate("client")
+    return list(stored_channel_wallets(datadir)) if read_config(datadir).is_client_or_viewer else []
 
 
 def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:

@@ -17,7 +17,7 @@ _ANSI_COLOURS = {Level.APPROVAL: 32, Level.WARNING: 33, Level.REFUSAL: 31}
 # it may contain quotes itself), anything in backticks, and a command to type, up to the end of its clause.
 _AMOUNT = re.compile(
     r"“.*”|`[^`\n]*`|\bassent [a-z][^;)\n]*"
-    r"|(?<![\w.,/=:-])(?P<sign>[+-]?)(?P<sats>[0-9]{1,3}(?:_[0-9]{3}){0,5})sat(?![\w/])"
+    r"|(?<![\w.,/=:-])(?P<sign>[+-]?)(?P<sats>[0-9]{1,3}(?:_[0-9]{3}){0,5})(?P<unit>m?)sat(?![\w/])"
 )
 
 
@@ -34,6 +34,8 @@ def with_btc(text: str, stream: TextIO) -> str:
 
 
 def _rewrite(match: re.Match[str]) -> str:
+    if match["unit"]:
+        return f"{match['sign']}{int(match['sats']):,} msat"
     return match[0] if match["sats"] is None else match["sign"] + btc_and_sat(int(match["sats"]))
 
 

@@ -88,6 +88,7 @@ class ChannelHealth(Struct, frozen=True):
         spare_for_updates, spare_for_exits: how many more members may fail. Below 0, too many have.
         is_estimate: the missing sats are by the `exit_rate` that the host names, since a client knows no policy.
         needs_host: why the members cannot do without a coordinator, or "".
+        recent: what stops a channel now, but has not lasted long enough for an alert.
     """
 
     wallet: str
@@ -112,6 +113,7 @@ class ChannelHealth(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     findings: tuple[ChannelFinding, ...] = ()
     abilities: tuple[ChannelFigures, ...] = ()
+    recent: tuple[ChannelFinding, ...] = ()
 
 
 class MemberOfChannels(Struct, frozen=True):

@@ -22,6 +22,8 @@ def net(tmp_path_factory):
         with Lnd(new("hub"), btcd) as hub, channel_cluster(new("us"), btcd) as world:
             hub.fund(9_000_000)
             world.deal(3)
+            # On a first device the coordinator is beside the node, where `doctor` finds it.
+            (world.cluster.datadir("home") / "coordinator").symlink_to(world.cluster.datadir(COORDINATOR))
             channels = [world.accept_from(hub, 900_000, 100_000) for _ in range(2)]
             made = SimpleNamespace(world=world, btcd=btcd, hub=hub, channels=channels)
             world.until("both channels are hinted", lambda: len(hints(made)) == 2, 1)
@@ -35,6 +37,10 @@ def hints(net):
 def warned(net, amount):
     made = net.world.cluster.run(CLIENT, "invoice", "create", amount, passphrase=True).need()
     return [warning["code"] for warning in made.get("warnings", ())]
+
+
+def diagnosed(net):
+    return [problem["code"] for problem in net.world.cluster.run("home", "doctor").facts["found"]]
 
 
 def test_an_invoice_below_every_channels_minimum_has_a_warning(net):
@@ -62,10 +68,12 @@ def test_a_channel_that_the_peer_has_abandoned_counts_for_nothing_and_raises_an_
     net.hub("DELETE", f"/v1/channels/abandon/{point}?i_know_what_i_am_doing=true")
     with net.hub.stopped():
         world.reaches(channel, condition="peer-away")
+        assert "channel-peer-away" in diagnosed(net)
     world.called_by(net.hub)
     shown = world.reaches(channel, is_connected=True)
     assert shown["condition"] == "not-resumed" and shown["trouble"]
     assert world.listing()["receivable_msat"] == 0
+    assert "channel-halted" in diagnosed(net)
     net.btcd.mine(LONG_BLOCKS)
 
     def alerts():

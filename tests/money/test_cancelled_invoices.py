@@ -58,8 +58,16 @@ def test_a_cancellation_fails_held_parts_and_outlasts_a_restart(purse, cluster):
     cluster.restart(HOST)
     assert result(cluster, offer(cluster, text)) == FAILED
     purse.lose_database()
-    assert purse("invoice", "create", "5000sat", "--key", "order")["status"] == "cancelled"
+    error = purse("invoice", "create", "5000sat", "--key", "order", fails=4)["error"]
+    assert error["code"] == "invoice-cancelled" and "new key" in error["text"] and text not in purse.out
     assert purse("invoice", "status", text, "--wait", "1h", fails=4)["error"]["code"] == "invoice-cancelled"
+
+
+def test_the_key_of_an_expired_invoice_asks_for_a_new_key(purse, cluster):
+    text = create(purse, "--key", "late", "--expires", "1m")
+    cluster.run(ms=61_000)
+    assert purse.printed("invoice", "create", "5000sat", "--key", "late").strip() == text
+    assert "new --key" in purse.said and "--wait" not in purse.said
 
 
 @pytest.mark.parametrize("is_certified", [False, True])

@@ -2,17 +2,20 @@
 
 import asyncio
 import os
+import sys
 from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 from worlds.channel_accounts import CHANNELS, CLOSES, HTLCS, Story
 from worlds.channel_members import HOST
+from worlds.homely import PASS
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.payment_state.event_log import EventLog
 from assent.phone.channels import funds_shown
 from assent.phone.reports import overview
+from cluster.features.channels.host.paying.pending import TRY_FOR_MS
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.requests import Phase
@@ -38,11 +41,21 @@ def costs_msat(story):
     return [1000 * int(row["fee"] or 0) + int(row["channel_fee_msat"] or 0) for row in costs]
 
 
+def end(story, how, htlc):
+    story.close(how, htlc)
+    if story.draw.random() < 0.5:
+        story.mine(100)
+    story.check()
+
+
 @pytest.mark.parametrize("seed", range(int(os.environ.get("ASSENT_CHANNEL_HISTORIES", "4"))))
 def test_a_random_history_adds_up_to_coins_plus_channels(seed, tmp_path, monkeypatch, capsys):
     story = Story(tmp_path, monkeypatch, capsys, seed, books=3)
     draw = story.draw
+    endings = (ENDINGS[(3 * seed + n) % len(ENDINGS)] for n in range(3))
     for turn in range(3):
+        if turn:
+            story.turn_to()
         if turn and draw.random() < 0.6:
             story.fund(draw.randrange(400_000, 900_000))
             story.cluster.confirm()
@@ -55,10 +68,12 @@ def test_a_random_history_adds_up_to_coins_plus_channels(seed, tmp_path, monkeyp
             else:
                 story.be_paid(sats := draw.randrange(1, 2_000), draw.choice([0, draw.randrange(1000 * sats)]))
         story.check()
-        story.close(*ENDINGS[(3 * seed + turn) % len(ENDINGS)])
-        if draw.random() < 0.5:
-            story.mine(100)
-        story.check()
+        if turn != seed % 2 and draw.random() < 0.5:  # so two channels always overlap
+            end(story, *next(endings))
+    story.turn_to()
+    for peer in draw.sample(list(story.others), len(story.others)):
+        story.turn_to(peer)
+        end(story, *next(endings))
     story.purse.lose_database()
     story.check(asks_host=False)
 
@@ -256,10 +271,78 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
 
     own = purse("balance", *CHANNELS)["in_channels"]
     answers[Overview] = replace(answers[Overview], history=())
-    service = SimpleNamespace(wallet=story.cluster.wallet, ask=lambda wish, kind: answers[kind])
+
+    def service(call, name):
+        wallet = story.cluster.wallet if name else story.cluster.savings
+        return SimpleNamespace(wallet=wallet, ask=lambda wish, kind: answers[kind])
+
     monkeypatch.setattr("assent.cli.money.balance.is_relayed", lambda call: True)
-    monkeypatch.setattr("assent.cli.money.relayed.first_device", lambda call, name: service)
+    monkeypatch.setattr("assent.cli.money.relayed.first_device", service)
     assert purse("balance", *CHANNELS)["in_channels"] == own
-    service.wallet = story.cluster.savings
     purse.printed("balance")
     assert "712_345sat in open channels" in purse.said
+    assert f"wallet channels: {story.cluster.balance_sats():_}sat available" in purse.said
+
+
+def test_two_closes_in_one_block_each_count_once(story):
+    first = story.peer
+    story.turn_to()
+    story.accept(500_000, 300_000_000)
+    story.check()
+    story.cluster.blocks.offer(first.commitment_tx())
+    first.forget()
+    story.close("peer forces")
+    story.check()
+    assert len(costs_msat(story)) == 2
+
+
+@pytest.mark.parametrize(
+    ("words", "fails"),
+    [
+        (("channel", "list", *PASS), False),
+        (("channel", "list", *PASS), True),
+        (("invoice", "create", "1sat"), False),
+    ],
+)
+def test_a_payment_that_ends_after_its_command_is_caught_up(story, words, fails):
+    story.pay(1_000)  # members that have just started are slow
+    story.cluster.ends.clear()
+    purse, story.peer.network.is_holding = story.purse, True
+    purse.printed("pay", story.cluster.peer_invoice(9_000_000)[0], "--yes", "--wait", "5s", fails=5)
+    said = purse.said
+    story.cluster.run(ms=TRY_FOR_MS if fails else 0)  # until then the host would try again
+    story.peer.release(fail=fails)
+    story.cluster.wait(lambda: story.cluster.ends)
+    purse.printed("payments", *CHANNELS)
+    said += purse.said
+    purse(*words)
+    story.tally["invoice"] -= 0 if fails else 9_000_000
+    story.check(asks_host=False)
+    assert purse("payments", *CHANNELS)["payments"][-1]["status"] == ("failed" if fails else "confirmed")
+    assert "not approved" not in said and "assent channel list" in said
+
+
+def test_catching_up_starts_no_payment(story, monkeypatch):
+    purse, cluster = story.purse, story.cluster
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.channels.payments.driver.PaymentDriver._send", lambda *_: None)
+        purse("pay", cluster.peer_invoice(9_000)[0], "--wait", "0s", fails=5)
+    purse.queue({"queued": cluster.peer_invoice(8_000)[0]})
+    story.channel("list")
+    cluster.run(ms=5_000)
+    assert not cluster.payments and story.owned_msat() == 300_000_000
+
+
+def test_the_plain_balance_names_the_coins_of_the_channel_wallet(story):
+    story.close("we agree")
+    story.purse.printed("balance")
+    assert f"wallet channels: {story.cluster.balance_sats():_}sat available" in story.purse.said
+
+
+def test_a_terminal_gets_one_notation_for_amounts(story, monkeypatch):
+    story.pay(20_000_000)
+    story.pay(1_000_500)
+    story.be_paid(2_000, 1_000_000)
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    text = story.purse.printed("history", *CHANNELS)
+    assert "(20,000 sat)" in text and "-1,000,500 msat" in text and "_000" not in text

@@ -1,12 +1,14 @@
 """`--wait` ends neither early nor late, on the simulated clock."""
 
 import time
+from pathlib import Path
 
 import pytest
 from money.test_channel_money import cluster, made, purse  # noqa: F401
 from worlds.channel_members import HOST
 
 from cluster import errors
+from cluster.features.channels.protocol.payments import PayTrouble
 
 # ruff: noqa: F811 -- fixtures
 
@@ -54,3 +56,8 @@ def test_a_stopped_host(purse, cluster):
     assert "does not answer" in purse.out
     code = errors.PeerError.exit_code
     assert waited_s(purse, "invoice", "status", ours, "--wait", "25s", fails=code) == pytest.approx(28, abs=3)
+
+
+def test_the_manual_explains_every_tag_with_which_a_payment_waits_or_fails():
+    page = (Path(__file__).parents[2] / "docs/reference/exit-codes.md").read_text()
+    assert not [tag for tag in PayTrouble if f"`{tag}`" not in page]

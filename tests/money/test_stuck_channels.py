@@ -126,6 +126,11 @@ def test_all_surfaces_agree_on_a_stuck_channel(purse, monkeypatch, event, condit
     cluster.run(ms=8_000)
     assert ability(cluster).condition == condition
     assert code not in findings(cluster)
+    monkeypatch.setattr(
+        checks, "read_parties", lambda *_, **__: [SimpleNamespace(status=host_status(cluster))]
+    )
+    if event is not shut_down:
+        assert [problem.code for problem in checks.host_problems(purse.datadir)] == [code]
     cluster.mine(SLOW_CLOSE_BLOCKS)
     cluster.run(ms=6_000)
 
@@ -158,7 +163,6 @@ def test_all_surfaces_agree_on_a_stuck_channel(purse, monkeypatch, event, condit
         assert samples["channel_finding", (code, "warning")] == 1
         for name in ("channel_ready", "channel_sendable_sats", "channel_receivable_sats"):
             assert samples[name, (channel["id"][:12],)] == 0
-    monkeypatch.setattr(checks, "read_parties", lambda *_, **__: [SimpleNamespace(status=on_host)])
     assert [problem.code for problem in checks.host_problems(purse.datadir)] == [code]
     assert code in notified_beside_a_member(health(cluster))
     assert not cluster.blocks.mempool
@@ -328,3 +332,58 @@ def test_an_invoice_has_a_warning_while_the_peer_has_disabled_the_channel(purse)
         send_terms(purse.cluster, flags=flags)
         warned, hints = invoice(purse)
         assert warned == expected and hints
+
+
+@pytest.mark.parametrize("has_service", [False, True])
+def test_an_invoice_names_a_member_that_has_just_stopped(purse, monkeypatch, has_service):
+    for name in ("has_service", "has_recent_warnings"):
+        monkeypatch.setattr(f"assent._client.channels.invoices.invoicing.{name}", lambda wallet: has_service)
+    cluster, name = purse.cluster, purse.cluster.node_names[0]
+    cluster.stop(name)
+    for ms in (1_000, 20_000):
+        cluster.run(ms=ms)
+        purse.printed("invoice", "create", "1000sat")
+        assert f"start or unlock {name}" in purse.said
+    cluster.restart(name)
+    cluster.run(ms=15_000)
+    assert not invoice(purse)[0]
+
+
+def test_a_payment_names_a_member_that_has_just_stopped_and_nothing_blames_the_peer(purse):
+    cluster, name = purse.cluster, purse.cluster.node_names[0]
+    cluster.stop(name)
+    purse.printed("pay", cluster.peer_invoice(5_000)[0], "--yes", "--wait", "5s", fails=5)
+    assert f"start or unlock {name}" in purse.said and "not approved" not in purse.said
+    cluster.is_peer_up = False  # it waits to be called
+    cluster.run(ms=40_000)
+    text = purse.printed("channel", "list", "--passphrase-file", "pass")
+    assert cluster.connection is None and "--force" not in text and "peer offline" not in text
+
+
+def test_an_invoice_has_its_hint_while_a_peer_that_was_long_away_resumes(purse):
+    cluster = purse.cluster
+    gone(cluster)
+    cluster.run(ms=2_000)
+    cluster.mine(LONG_BLOCKS)
+    cluster.run(ms=2_000)
+    forgotten(cluster)
+    cluster.connect()
+    assert invoice(purse)[1]
+    cluster.run(ms=31_000)
+    assert not invoice(purse)[1]
+
+
+@pytest.mark.parametrize("code", ["channel-open-stuck", "channel-close-stuck"])
+def test_a_brief_trouble_after_a_long_ordinary_wait_is_no_alert(monkeypatch, code):
+    monkeypatch.setattr("cluster.features.channels.protocol.ability.LONG_S", 20)
+    cluster = Cluster()
+    if code == "channel-open-stuck":
+        cluster.pay(cluster.begin())
+    else:
+        cluster.open().close()
+    cluster.run(ms=25_000)
+    cluster.stop(cluster.node_names[0])
+    cluster.wait_for(lambda shown: shown.trouble)
+    assert code not in findings(cluster)
+    cluster.run(ms=25_000)
+    assert code in findings(cluster)

@@ -7,8 +7,9 @@ from collections import Counter
 from hashlib import sha256
 from types import SimpleNamespace
 
-from worlds.bolt_peer import SCRIPT
+from worlds.bolt_peer import SCRIPT, BoltPeer
 from worlds.channel_client import Hosted, Purse, lay_down
+from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, COINS_SATS
 from worlds.homely import PASS
 from worlds.paper_chain import PaperChain
@@ -81,7 +82,7 @@ class _Backend(PaperChain):
 
 
 class Story:
-    """A client and a peer with one channel at a time. The first is the peer's, with 300,000 sat pushed."""
+    """A client and peers with a channel each, of which `peer` is online. The first has pushed 300,000 sat."""
 
     def __init__(self, root, patch, capsys, seed=0, books=2):
         self.cluster = cluster = lay_down(root, patch, lambda: Hosted(books=books))
@@ -94,6 +95,25 @@ class Story:
         )
         self.purse.node = _Backend(cluster)
         self.tally = Counter(deposit=1000 * sum(COINS_SATS), push=300_000_000)
+        self.others = {}
+        cluster.shown = self._shown
+
+    def _shown(self, to=HOST):
+        listed = reversed(self.cluster.status(to).channels)
+        return next((each for each in listed if each.peer == self.peer.node_id), None)
+
+    def turn_to(self, peer=None):
+        """Leave the present channel as it is, and go on with one of the `others`, or with a new peer."""
+        cluster = self.cluster
+        cluster.cut()
+        if self.peer.terms:
+            self.others[self.peer] = cluster.channel_id
+        self.peer = cluster.peer = peer or BoltPeer(cluster.network)
+        cluster.channel_id, cluster.is_peer_up = self.others.pop(peer, None), True
+        cluster.run(ms=3_000)
+
+    def owned_msat(self):
+        return sum(peer.balances.theirs_msat for peer in (self.peer, *self.others) if peer.terms)
 
     def channel(self, *words):
         return self.purse("channel", *words, *PASS)
@@ -111,7 +131,7 @@ class Story:
         if asks_host:
             self.channel("list")
         if channels_msat is None:
-            channels_msat = self.peer.balances.theirs_msat if self.peer.terms else 0
+            channels_msat = self.owned_msat()
         shown = [self.purse(command, *CHANNELS) for command in ("balance", "history")]
         text = self.purse.printed("export", *CHANNELS)
         check_books(text, *shown, self.cluster.balance_sats(), channels_msat, self.tally)
@@ -198,7 +218,7 @@ class Story:
 
     def _close_while_paying(self, how, *, is_claimed):
         cluster, msat = self.cluster, self.draw.randrange(8_000_000, 9_000_000)
-        (invoice, preimage), before_msat = cluster.peer_invoice(msat), self.peer.balances.theirs_msat
+        (invoice, preimage), before_msat = cluster.peer_invoice(msat), self.owned_msat()
         self.peer.network.is_holding = True
         self.purse("pay", invoice, "--yes", "--wait", "3s", fails=5)
         cluster.wait(lambda: self.peer.network.held)

@@ -10,6 +10,8 @@ from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.news_line import NewsLine
+from assent._client.channels.payments.results import catch_up
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
 from assent._client.payments.waiting import has_service
@@ -36,6 +38,9 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             link = HostLink(connection, known.wallet, answer_s)
             status = link.demand()
             listed = link.listing(status)
+            if not has_service(wallet):
+                with suppress(ClusterError):
+                    catch_up(wallet.ledger, NewsLine(connection, known.wallet), answer_s)
         store_accounts(wallet.ledger, status)
         store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
         if not has_service(wallet):  # or the books could not explain what invoices have brought

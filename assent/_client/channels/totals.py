@@ -43,10 +43,12 @@ def _wallet_warnings(
         each.condition in (Condition.MEMBERS_ASLEEP, Condition.HALTED) for each in by_id.values()
     ):
         skipped.add(Condition.MEMBERS_ASLEEP)
+        told = (each for ability in by_id.values() for each in ability.hindrances)
+        advice = next((each.do for each in told if each.tag == "members-asleep"), "start the others")
         yield ChannelWarning(
             ChannelWarningCode.MEMBERS_ASLEEP,
             f"nothing can be sent or received until {must_stay_on} members are awake, and the host sees {awake}; "
-            "start the others",
+            f"{advice}",
         )
     for key, ability in by_id.items():
         for each in (each for each in ability.hindrances if each.code not in skipped):

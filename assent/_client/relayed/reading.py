@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from msgspec import convert
@@ -40,7 +39,6 @@ class WalletReport(NamedTuple):
     freshness: Freshness
     history: History
     left_out: int
-    in_other_channels: Mapping[str, ChannelFunds] = {}
 
 
 def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletReport:
@@ -65,8 +63,8 @@ def with_channels(service: ServiceConnection, report: WalletReport) -> WalletRep
     """Add what is ours in channels to a report. Raise RelayError if the first device is too old to tell."""
     said = service.ask(GetChannelFunds(), ChannelFundsShown).wallets
     funds = {one_line(each.wallet): convert(each, ChannelFunds, from_attributes=True) for each in said}
-    balance = replace(report.balance, in_channels=funds.pop(service.wallet.charter.name, None))
-    return report._replace(balance=balance, in_other_channels=funds)
+    balance = replace(report.balance, in_channels=funds.get(service.wallet.charter.name))
+    return report._replace(balance=balance)
 
 
 def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[list[PaymentInfo], str]:

@@ -31,7 +31,7 @@ def channel_problems(wallets: Iterable[ChannelHealth]) -> Iterator[Problem]:
     """Yield each finding as a problem, or as a reminder if nothing needs doing now."""
     codes = {code.value: code for code in ProblemCode}
     for health in wallets:
-        for finding in health.findings:
+        for finding in (*health.findings, *health.recent):
             kind = Reminder if finding.severity == "info" else Problem
             code = codes.get(
                 finding.code, ProblemCode.CHANNEL_AT_RISK

@@ -100,14 +100,17 @@ def create(
         made, is_new = create_invoice(command.unlock(), command.wallet, wish)
         warnings = invoice_warnings(command.wallet, made)
     if made.status is not InvoiceStatus.OPEN:
-        call.output.talk(f"the invoice with this key is already {made.status}", Level.WARNING)
+        call.output.talk(
+            f"the invoice with this key is already {made.status}; for another, use a new --key", Level.WARNING
+        )
     for warning in warnings:
         call.output.talk(warning.message, Level.WARNING)
-    if qr:
-        call.output.talk(qr_text(f"lightning:{made.invoice}".upper()))
-    call.output.talk(
-        f"`assent invoice status {made.payment_hash[:12]} --wait {expires}` waits for the payment"
-    )
+    if made.status is InvoiceStatus.OPEN:
+        if qr:
+            call.output.talk(qr_text(f"lightning:{made.invoice}".upper()))
+        call.output.talk(
+            f"`assent invoice status {made.payment_hash[:12]} --wait {expires}` waits for the payment"
+        )
     call.output.give({**asdict(made), "is_new": is_new, "warnings": warnings}, made.invoice)
 
 

@@ -19,12 +19,12 @@ from assent._client.holdings import Balance, Freshness, History, HistoryEntry, U
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
-from assent.cli.channel_wallets import capacities, in_other_channels, warn_of_stale_channels
+from assent.cli.channel_wallets import capacities, channel_wallet_names, warn_of_stale_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
 from assent.events import Level
-from cluster.errors import one_line
+from cluster.errors import ClusterError, one_line
 from policy.profile.wording import remaining, sats
 
 if TYPE_CHECKING:
@@ -49,19 +49,32 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance
       assent balance --wallet savings --json
     """
+    funds, freshness, channels = _read_balance(call, wallet)
+    names = [] if wallet else [name for name in channel_wallet_names(call) if name != funds.wallet]
+    others = {}
+    for name in names:
+        try:
+            others[name], synced, _ = _read_balance(call, name, has_capacity=name in channels)
+        except ClusterError as error:
+            call.output.talk(f"wallet {name} is left out: {error}", Level.WARNING)
+            continue
+        if synced.trouble and not freshness.trouble:
+            call.output.talk(one_line(f"wallet {name} may be out of date: {synced.trouble}"), Level.WARNING)
+    _print_balance(call.output, funds, freshness, channels, others)
+
+
+def _read_balance(
+    call: Call, wallet: str, *, has_capacity: bool = False
+) -> tuple[Balance, Freshness, dict[str, Capacity | None]]:
     if (report := _relayed_report(call, wallet)) is not None:
-        _print_balance(
-            call.output, report.balance, report.freshness, {}, {} if wallet else report.in_other_channels
-        )
-        return
+        return report.balance, report.freshness, {}
     with watching(call, wallet) as synced:
         holdings.resend(synced)
-        channels = capacities(synced, wallet)  # first, since the wallet service then stores newer figures
-        funds, freshness = holdings.balance(synced), holdings.freshness(synced)
-        elsewhere = {} if wallet else in_other_channels(synced)
-        if not channels:  # otherwise their lines show their age
+        # First, since the wallet service then stores newer figures.
+        channels = {} if has_capacity else capacities(synced, wallet)
+        if not (channels or has_capacity):  # otherwise their lines show their age
             warn_of_stale_channels(call, synced)
-    _print_balance(call.output, funds, freshness, channels, elsewhere)
+        return holdings.balance(synced), holdings.freshness(synced), channels
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
@@ -77,20 +90,19 @@ def _print_balance(
     funds: Balance,
     freshness: Freshness,
     channels: Mapping[str, Capacity | None],
-    elsewhere: Mapping[str, ChannelFunds],
+    elsewhere: Mapping[str, Balance],
 ) -> None:
     sync_facts = _report_freshness(output, freshness)
     if not sys.stdout.isatty() and _parts(funds).keys() - {"available", "unconfirmed"}:
         output.talk(_listed(_parts(funds)))
     facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
     for name in dict.fromkeys((*channels, *elsewhere)):
-        held = _channel_parts(elsewhere.get(name))
-        owned = [f"wallet {name}, besides its coins: {_listed(held)}"] if held else []
+        owned = [f"wallet {name}: {_listed(_parts(elsewhere[name]))}"] if name in elsewhere else []
         movable = _capacity_lines(name, channels[name]) if name in channels else []
         for line in map(output.amounts, owned + movable):
             lines.append(line) if sys.stdout.isatty() else output.talk(line)
     if elsewhere:
-        facts["in_other_wallets_channels"] = elsewhere
+        facts["channel_wallets"] = list(elsewhere.values())
     output.give(
         {**facts, "channels": list(filter(None, channels.values()))} if channels else facts, "\n".join(lines)
     )
@@ -161,15 +173,19 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
     parts = [_history_text(result)] if result.entries else []
     if result.lightning or result.channel_changes:
         facts |= {"lightning": result.lightning, "channel_changes": result.channel_changes}
-        parts.append(_lightning_text(result))
+        parts.append(_lightning_text(output, result))
     output.give(facts, "\n\n".join(parts) or "nothing yet")
 
 
-def _lightning_text(result: History) -> str:
+def _lightning_text(output: Output, result: History) -> str:
     def line(entry: LightningEntry) -> tuple[int, int, str, str]:
         fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
         excess = f"({msats(entry.overpaid_msat)} more than the invoice)" if entry.overpaid_msat else ""
-        notes = _joined(fee, excess, "" if entry.preimage else "(no receipt)", _quoted(entry.note))
+        notes = _joined(
+            output.amounts(_joined(fee, excess)),
+            "" if entry.preimage else "(no receipt)",
+            _quoted(entry.note),
+        )
         return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes
 
     changes = ((it.time, it.msat, it.channel, TITLES[it.kind]) for it in result.channel_changes)
@@ -177,7 +193,10 @@ def _lightning_text(result: History) -> str:
     times_s, amounts_msat, ids, notes = zip(*lines, strict=True)
     return table(
         ["TIME", *(f"{datetime.fromtimestamp(time_s).astimezone():%Y-%m-%d %H:%M}" for time_s in times_s)],
-        ["THROUGH CHANNELS", *(("-" if msat < 0 else "+") + msats(abs(msat)) for msat in amounts_msat)],
+        [
+            "THROUGH CHANNELS",
+            *(output.amounts(("-" if msat < 0 else "+") + msats(abs(msat))) for msat in amounts_msat),
+        ],
         ["ID", *(digits[:12] for digits in ids)],
         ["", *notes],
     )

@@ -15,7 +15,7 @@ from assent._client.signing.events import awaited_line, is_only_delay, with_code
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import wallets_with_payments
+from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_channels
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import is_relayed, wallet_option
@@ -110,6 +110,8 @@ def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[
     with named_wallet(call.output.report, client_datadir(call), wallet, name or None) as synced:
         holdings.resend(synced)
         listed = [find_payment(synced, name)] if name else list(list_payments(synced, most))
+        if synced.ledger.index.channels.requested():
+            warn_of_stale_channels(call, synced)
         for other in () if name or wallet else wallets_with_payments(synced):
             call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
     return listed, synced.trouble

@@ -17,7 +17,7 @@ from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.waiting import has_service
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.errors import Misbehaviour, UsageError
+from cluster.errors import Misbehaviour, Refused, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
 from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN, TAIL_REVISION
@@ -45,14 +45,18 @@ def issue(
                 new = {place: wish for place, wish in enumerate(batch) if _keyed(wallet, wish) is None}
             signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
-        if line.cache_info().currsize and _needs_figures(wallet, wishes):
+        if line.cache_info().currsize and _needs_figures(wallet, line(), wishes):
             refresh_capacity(wallet, line())
     return issued
 
 
-def _needs_figures(wallet: SyncedWallet, wishes: Sequence[InvoiceWish]) -> bool:
+def _needs_figures(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[InvoiceWish]) -> bool:
     """Return True if the known figures are old, or would warn: only the newest may say that an invoice will fail."""
-    if not has_service(wallet) or not has_recent_warnings(wallet):
+    if (
+        not has_service(wallet)
+        or not has_recent_warnings(wallet)
+        or (line.latest and line.latest.lacks_members)
+    ):
         return True
     return bool(warnings_for(wallet, max(wish.amount_msat for wish in wishes)))
 
@@ -67,6 +71,11 @@ def _keyed(wallet: SyncedWallet, wish: InvoiceWish) -> StoredInvoice | None:
             f"the key {shown(wish.key or '', 128)} belongs to an invoice with another amount, note or description "
             "hash; give each invoice its own key",
             code="key-reused",
+        )
+    if stored.cancelled and stored.paid is None:
+        raise Refused(
+            f"the invoice with the key {shown(wish.key or '', 128)} was cancelled, and cannot be paid; use a new key",
+            code="invoice-cancelled",
         )
     return stored
 

@@ -11,10 +11,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from assent._client.channels.news_line import NewsLine
-from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
+from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.requests import expiry, next_to_request, request_or_stop
+from assent._client.channels.payments.results import store_results
 from assent._client.channels.payments.verdicts import VerdictWatch
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.channel_index import Requested
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
@@ -23,18 +24,15 @@ from assent._client.payments.errors import trouble_error
 from assent._client.state import SyncedWallet
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
     AskInvoices,
     AskQuote,
     News,
     PayInvoices,
-    PaymentNews,
     PayTrouble,
 )
 from cluster.protocol.messages.types import SignedMessage
-from cluster.protocol.records.log import Body
 
 __all__ = ["REPEAT_S", "PaymentDriver"]
 
@@ -83,7 +81,7 @@ class PaymentDriver:
         has_stored = False
         if any(news.payments for news in arrived) or self._has_work():
             with self._ledger.locked():
-                has_stored = self._store_results(arrived)
+                has_stored = store_results(self._ledger, self._line, self._requested(), arrived)
                 has_stored |= self._store_requests()
                 Reporter(self._ledger).report_channels()
         if any(news.refused for news in arrived):
@@ -119,35 +117,6 @@ class PaymentDriver:
             return True
         due = self._due()
         return bool(due) and self._latest(due[0]) is not None
-
-    # Results.
-
-    def _store_results(self, arrived: Sequence[News]) -> bool:
-        by_request = {row.request_id: row.payment for row in self._requested()}
-        records: dict[bytes, list[Body]] = {}
-        accounts: dict[bytes, tuple[str, str, bytes]] = {}
-        has_stored = False
-        for news in arrived:
-            proofs = Proofs(group_of(self._line.wallet), news)
-            for said in {said.id: said for said in news.payments if said.id in by_request}.values():
-                if said.id in records:  # the next result builds on this one
-                    has_stored |= self._append(records)
-                payment = self._index.load(by_request[said.id])
-                assert payment is not None
-                if proven := result_records(payment, said, proofs, self._ledger.now_ms()):
-                    records[said.id] = proven
-                    accounts.pop(said.id, None)
-                elif (account := _new_account(payment, said)) is not None:
-                    accounts[said.id] = account
-        self._index.channels.store_accounts(accounts.values())
-        return self._append(records) or has_stored
-
-    def _append(self, records: dict[bytes, list[Body]]) -> bool:
-        bodies = [body for proven in records.values() for body in proven]
-        records.clear()
-        if bodies:
-            self._ledger.append(bodies)
-        return bool(bodies)
 
     # Requests.
 
@@ -223,18 +192,6 @@ class PaymentDriver:
                 if (news := self._line.answer(call)) is not None and news.refused is not None:
                     trouble = trouble_of(news.refused)
                     self._index.channels.store_trouble([row.payment for row in rows], trouble)
-
-
-def _new_account(payment: Payment, said: PaymentNews) -> tuple[str, str, bytes] | None:
-    """Return the row for `store_accounts`, or None if the host says nothing new about an open request."""
-    channel = payment.channel
-    if channel is None or channel.request is None or channel.result is not None:
-        return None
-    # Progress never goes back, or a host could fill the event log.
-    claimed = (channel.progress, said.progress.value)
-    progress = next((stage for stage in (SENDING, UNDECIDED) if stage in claimed), "")
-    account = progress, trouble_of(said.trouble)
-    return None if account == (channel.progress, channel.trouble) else (*account, payment.id)
 
 
 def _batches(requests: Iterable[tuple[Requested, SignedMessage]]) -> Iterator[dict[Requested, SignedMessage]]:

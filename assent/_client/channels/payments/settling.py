@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.news_line import NewsLine, news_line
-from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.machine import PaymentState
@@ -39,8 +39,8 @@ _RECEIPT_S = 2.0
 FEE_S = 3.0
 """How long a command stays after the receipt for the certificate of the fee."""
 
-_SLOW_S = 3.0
-"""After how long without progress a command says what its payment waits for."""
+_SLOW_S = REPEAT_S + 0.5
+"""After how long without progress a command says what its payment waits for. A repeat brings the news."""
 
 _LOOK_EVERY_S = 0.25
 

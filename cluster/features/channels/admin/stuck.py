@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
-from cluster.features.channels.admin.findings import CRITICAL, SEVERITIES, WARNING
+from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING
 from cluster.features.channels.protocol.abilities import abilities_of
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
@@ -31,8 +31,10 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     abilities = abilities_of(status, health.must_stay_on)
     live = {key.hex(): each for key, each in abilities.items() if each.condition is not Condition.ENDED}
     found = [finding for key, each in live.items() for finding in _findings(key, each)]
+    recent = [finding for key, each in live.items() for finding in _recent(key, each)]
     if any(finding.code in _ABOUT_MEMBERS for finding in health.findings):
         found = [finding for finding in found if finding.code not in _ABOUT_MEMBERS]
+        recent = [finding for finding in recent if finding.code not in _ABOUT_MEMBERS]
     findings = dict.fromkeys((*health.findings, *found))
     return replace(
         health,
@@ -41,6 +43,7 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
             for key, each in live.items()
         ),
         findings=tuple(sorted(findings, key=lambda finding: SEVERITIES.index(finding.severity))),
+        recent=tuple(recent),
     )
 
 
@@ -53,3 +56,11 @@ def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
             yield ChannelFinding("channel-reorganised", WARNING, *words)
         elif ability.is_stuck and hindrance.code is ability.condition:
             yield ChannelFinding(_CODES[hindrance.code], WARNING, *words)
+
+
+def _recent(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
+    """Yield the finding that follows if the channel's condition lasts. An opening or a close may yet go on."""
+    severity = INFO if ability.condition in (Condition.OPENING, Condition.CLOSING) else WARNING
+    for finding in () if ability.is_stuck else _findings(channel_id, replace(ability, is_stuck=True)):
+        if finding.code == _CODES.get(ability.condition):
+            yield replace(finding, severity=severity)

@@ -9,11 +9,12 @@ from msgspec.structs import replace
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.status import lasting_trouble, status_of, uncovered_channels
+from cluster.features.channels.host.opening import overdue_funding
+from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
 from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
 from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
-from cluster.features.channels.protocol.ability import condition_of
+from cluster.features.channels.protocol.ability import Condition, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import HostedChannel, Status
@@ -23,6 +24,8 @@ FOLLOW_EVERY_MS = 1_000
 
 UNANSWERED_MS = 60_000
 """How long a peer may owe its answer to an update before the channel counts as halted."""
+
+_IN_TRANSIT = (Condition.OPENING, Condition.CLOSING)
 
 _UNANSWERED = Refusal(
     Trouble.PEER_UNREACHABLE,
@@ -35,7 +38,13 @@ class Accounts:
 
     def __init__(self, wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers], hints: Hints) -> None:
         self._wallet, self._channels, self._hints = wallet, channels, hints
-        self._timeline, self._follow_at_ms = Timeline(wallet), 0
+        self._timeline, self._follow_at_ms = Timeline(wallet, "waits"), 0
+        self._hindered = Timeline(wallet, "hindered")
+        """Since when an opening or a close has had a trouble."""
+        self._returns: dict[bytes, tuple[int, int]] = {}
+        """The time and the tip since which a connected peer has not resumed a channel."""
+        self._away: set[bytes] = set()
+        """The channels whose peer was not connected when the log last worked."""
         hints.choose = self._hinted
 
     @property
@@ -50,12 +59,25 @@ class Accounts:
             return
         self._follow_at_ms = now_ms + FOLLOW_EVERY_MS
         self._timeline.tidy()
+        self._hindered.tidy()
+        conditions = {}
         for workers in self._channels.values():
             hosted, note = workers.hosted, workers.hosted.note
             if hosted.logged is not None:
-                self._timeline.follow(hosted.id, condition_of(hosted.logged, _present(workers)))
+                conditions[hosted.id] = condition_of(hosted.logged, _present(workers))
+                self._follow_waits(workers, conditions[hosted.id])
                 if note.second_point and note.view and not note.taken_height:
                     hosted.amend(taken_height=note.view.funding_height)
+        start = now_ms, self._wallet.members.tip()
+        unresumed = (key for key, condition in conditions.items() if condition is Condition.NOT_RESUMED)
+        self._returns = {key: self._returns.get(key, start) for key in unresumed}
+        if self._wallet.log.is_working:
+            self._away = {key for key in conditions if not self._channels[key].hosted.facts.is_connected}
+
+    def _follow_waits(self, workers: ChannelWorkers, condition: Condition) -> None:
+        is_hindered = condition in _IN_TRANSIT and _cause(workers, live_channel(workers, ())) is not None
+        self._timeline.follow(workers.hosted.id, condition)
+        self._hindered.follow(workers.hosted.id, Condition.HALTED if is_hindered else Condition.READY)
 
     def status(self) -> Status:
         """Return the status with the facts of each certified channel. This stores nothing."""
@@ -77,7 +99,8 @@ class Accounts:
         if workers is None or workers.hosted.logged is None or not self._wallet.log.leads:
             return None
         stuck_s, stuck_blocks = self._timeline.waited(listed.channel)
-        return replace(
+        silence = self._wallet.members.silence()
+        facts = replace(
             _present(workers),
             is_frozen=bool(self._wallet.members.frozen()),
             cause=_cause(workers, listed),
@@ -86,7 +109,22 @@ class Accounts:
             stuck_s=stuck_s,
             stuck_blocks=stuck_blocks,
             reorganised=self._reorganised(workers.hosted),
+            silence=None if silence is None else shown(silence),
+            is_peer_untried=not self._wallet.log.is_working and listed.channel not in self._away,
         )
+        return replace(facts, lately=self._lately(workers.hosted, facts))
+
+    def _lately(self, hosted: Hosted, facts: ChannelFacts) -> tuple[int, int] | None:
+        condition = condition_of(hosted.channel, facts)
+        if condition is Condition.NOT_RESUMED:
+            now_ms, tip = self._wallet.context.now_ms, self._wallet.members.tip()
+            at_ms, height = self._returns.get(hosted.id, (now_ms, tip))
+            return (now_ms - at_ms) // 1_000, max(0, tip - height) if height else 0
+        if condition not in _IN_TRANSIT or facts.cause is None:
+            return None
+        # These two causes are themselves a long wait.
+        is_overdue = facts.cause.tag == Trouble.CLOSE_UNCONFIRMED or overdue_funding(hosted) is not None
+        return None if is_overdue else self._hindered.waited(hosted.id)
 
     def _reorganised(self, hosted: Hosted) -> tuple[int, int] | None:
         view = hosted.note.view

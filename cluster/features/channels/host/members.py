@@ -22,6 +22,9 @@ from policy.profile.wording import sats
 
 ASLEEP_AFTER_MS = 15_000
 
+HEARD_MS, ANSWER_MS = 1_000, 2_000
+"""A roll call skips the members that were heard this recently, and gives the others this long."""
+
 _MAX_RATE_KVB = 2**32
 """Keeps the sums that follow from a reported rate within the bounds of a status."""
 
@@ -35,6 +38,8 @@ class Members:
         self._recent: tuple[int, dict[int, Report]] | None = None
         """The result of `reports` and the time of the oldest, until that expires or another comes."""
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
+        self._heard_ms: dict[int, int] = {}
+        self._called_ms: dict[int, int] = {}
         self._preferred = list(range(group.n))
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
@@ -121,6 +126,33 @@ class Members:
             f"{len(there)} of {self._group.n} members answer, and this needs {need}; "
             f"start or unlock {', '.join(absent)}",
         )
+
+    # The roll call. It finds a stopped member before its report expires, and only adds warnings.
+
+    def hear(self, member: int) -> bool:
+        """Note any message of a member. Return True if a roll call waited for it."""
+        self._heard_ms[member] = self._context.now_ms
+        return self._called_ms.pop(member, None) is not None
+
+    def call(self) -> list[int]:
+        """Return the awake members that must be asked whether they still run, and await their answers."""
+        now_ms = self._context.now_ms
+        due = [i for i in self._present(0) if now_ms - self._heard_ms.get(i, 0) >= HEARD_MS]
+        self._called_ms |= dict.fromkeys(due, now_ms)
+        return due
+
+    def is_call_open(self) -> bool:
+        """Return True if fewer than w members have answered, and enough still may."""
+        return len(self._present(0)) < self._group.w <= len(self._present(ANSWER_MS))
+
+    def silence(self) -> Refusal | None:
+        """Return whom to start, if fewer than w members are awake and answer."""
+        present = self._present(ANSWER_MS)
+        return self.too_few(self._group.w, present) if len(present) < self._group.w else None
+
+    def _present(self, grace_ms: int) -> list[int]:
+        called, now_ms = self._called_ms, self._context.now_ms
+        return [i for i in self.awake() if i not in called or now_ms - called[i] < grace_ms]
 
     # Signers.
 

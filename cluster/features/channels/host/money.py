@@ -16,8 +16,10 @@ from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
+    AskPayments,
     AskQuote,
     CancelInvoices,
+    InvoiceNews,
     PayInvoices,
     PaymentAsks,
     RestoreInvoices,
@@ -29,6 +31,8 @@ from lightning.log.steps import CertifiedEntry
 
 REFILL_MS = 1_000
 """How often steps are looked for while the log rests, since time and members' reports can make some due."""
+
+_MAX_HELD = 16
 
 
 class Money:
@@ -42,6 +46,8 @@ class Money:
         self.settlements = Settlements(wallet)
         self._refill_at_ms = 0
         self._has_run = False
+        self._held: list[tuple[Message, tuple[InvoiceNews, ...]]] = []
+        """The answers with new invoices that wait for the roll call."""
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
         wallet.on_failed = payer.failed
@@ -49,16 +55,16 @@ class Money:
     @property
     def is_busy(self) -> bool:
         """True while something waits for members or a short timer."""
-        return self._wallet.opener.is_busy or self.payer.is_busy
+        return self._wallet.opener.is_busy or self.payer.is_busy or bool(self._held)
 
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
         wallet = self._wallet
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices | CancelInvoices):
+        elif not isinstance(asks, AskInvoices | AskPayments | CancelInvoices):
             ask_upgrade(wallet)
-        if isinstance(asks, AskQuote | PayInvoices):
+        if isinstance(asks, AskQuote | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self._invoices.news(payment_hash) for payment_hash in asks.hashes]
@@ -67,7 +73,9 @@ class Money:
         elif isinstance(asks, RestoreInvoices):
             news = self._invoices.restore(asks.invoices, message.header.sender)
         elif self._can_be_paid():
-            news = self._invoices.add(asks.invoices, message.header.sender)
+            self._held.append((message, tuple(self._invoices.add(asks.invoices, message.header.sender))))
+            wallet.rounds.call_roll()
+            return self._send_held()
         else:
             return None  # the client asks again
         send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
@@ -94,6 +102,16 @@ class Money:
         """Store and send what this turn has collected."""
         self._wallet.preimages.store()
         self._invoices.tell_clients()
+        self._send_held()
+
+    def _send_held(self) -> None:
+        wallet = self._wallet
+        if not self._held or (len(self._held) < _MAX_HELD and wallet.members.is_call_open()):
+            return
+        held, self._held = self._held, []
+        news = replace(blank_news(wallet), lacks_members=wallet.members.silence() is not None)
+        for message, invoices in held:
+            send_news(wallet, message, replace(news, invoices=invoices))
 
     def _can_be_paid(self) -> bool:
         """Return True if the upgrade is stored. An invoice from before that could stay unpayable after a restart."""

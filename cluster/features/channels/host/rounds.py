@@ -94,6 +94,11 @@ class Rounds:
             self._caught_up_ms[member] = now_ms
             self.tell((member,), CatchUp(records.state, records.certificate))
 
+    def call_roll(self) -> None:
+        """Send the members that have not been heard lately an order that changes nothing, so that they answer."""
+        for member in self._members.call() if self._records.certificate is not None else ():
+            self.catch_up(member)
+
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Keep a member's replies for the rounds that wait for them. Return False if they can wait for others."""
         tags = [reply.tag for reply in replies if isinstance(reply, Refused)]

@@ -44,7 +44,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
     members, records, context = wallet.members, wallet.records, wallet.context
     uncovered = uncovered_channels(wallet)
     listed = [
-        _ended(note, note.ended) if note.ended else _live(channels[note.channel], uncovered)
+        _ended(note, note.ended) if note.ended else live_channel(channels[note.channel], uncovered)
         for note in records.notes.values()
         if note.ended or note.channel in channels
     ]
@@ -102,7 +102,8 @@ def _ended(note: Note, phase: Phase) -> HostedChannel:
     )
 
 
-def _live(workers: ChannelWorkers, uncovered: Collection[bytes]) -> HostedChannel:
+def live_channel(workers: ChannelWorkers, uncovered: Collection[bytes]) -> HostedChannel:
+    """Return the account of a channel that has not ended, without its facts."""
     hosted = workers.hosted
     note, phase = hosted.note, phase_of(hosted)
     terms = None if hosted.logged is None else hosted.logged.terms

@@ -24,9 +24,9 @@ class _Since(Value, frozen=True):
 class Timeline:
     """The past of one wallet's channels. A brief wait is not stored, so a peer cannot fill the disk by reconnecting."""
 
-    def __init__(self, wallet: WalletParts) -> None:
+    def __init__(self, wallet: WalletParts, shelf: str) -> None:
         self._wallet = wallet
-        self._stored = wallet.shelves.add("waits", _Since)
+        self._stored = wallet.shelves.add(shelf, _Since)
         self._brief: dict[bytes, _Since] = {}
         self._ready_at_ms: dict[bytes, int] = {}
 

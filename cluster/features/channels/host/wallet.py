@@ -146,6 +146,7 @@ class HostedWallet:
     def take_replies(self, member: int, session_id: bytes, replies: Replies) -> bool:
         """Take a member's replies or its report. Return False if nothing can follow until others have answered."""
         parts, report = self.parts, replies.report
+        was_called = parts.members.hear(member)
         if report is not None:
             parts.members.take_report(member, report)
             self._claims.report(member, report.claims, parts.context.now_ms)
@@ -154,7 +155,11 @@ class HostedWallet:
             if report.height < parts.records.state.height and parts.log.is_at_rest:
                 parts.rounds.catch_up(member)
         if replies.replies and not self._claims.receive(member, session_id, replies.replies):
-            return parts.rounds.take_replies(member, session_id, replies.replies) or report is not None
+            return (
+                parts.rounds.take_replies(member, session_id, replies.replies)
+                or report is not None
+                or was_called
+            )
         return True
 
     def answer(self, request: Request, message: Message) -> Status | HostAnswer | None:

@@ -56,7 +56,7 @@ def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:
 
     def is_worth(ability: Ability) -> bool:
         is_brief = ability.stuck_s < BRIEF_S and not ability.is_stuck
-        if ability.condition in _ABSENT:
+        if ability.condition in _ABSENT or ability.is_resuming:
             return is_brief or not has_choice
         if ability.condition in (Condition.NOT_RESUMED, Condition.HALTED) and not has_choice:
             return not ability.is_stuck
@@ -91,6 +91,7 @@ def _inferred(hosted: HostedChannel) -> ChannelFacts:
         is_ending=tag == "channel-must-close",
         is_spent=hosted.view is not None and hosted.view.closing_height > 0,
         lacks_members=tag == "members-asleep",
+        is_peer_untried=tag == "members-asleep",
         cause=cause,
         lacks_coins=tag == NO_COINS_TAG,
         forwarding=Forwarding(),

@@ -75,6 +75,7 @@ class Ability(Struct, frozen=True):
         is_stuck: the first has lasted so long that the owner must know.
         sendable_msat, receivable_msat: the largest payment.
         inbound_msat: what it could receive if the wallet had enough coins.
+        is_resuming: the peer has only just connected.
     """
 
     condition: Condition
@@ -86,6 +87,7 @@ class Ability(Struct, frozen=True):
     inbound_msat: int = 0
     min_send_msat: int = 0
     min_receive_msat: int = 0
+    is_resuming: bool = False
 
 
 _FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
@@ -133,8 +135,14 @@ def ability_of(channel: Channel, facts: ChannelFacts) -> Ability:
     hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts))
     if condition is Condition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
-    is_long = facts.stuck_s >= LONG_S or facts.stuck_blocks >= LONG_BLOCKS
-    return Ability(condition, hindrances, main is not None and is_long, facts.stuck_s if main else 0)
+    if main is None:
+        return Ability(condition, hindrances)
+    seconds, blocks = facts.lately or (facts.stuck_s, facts.stuck_blocks)
+    is_resuming = condition is Condition.NOT_RESUMED and seconds < BRIEF_S and blocks < LONG_BLOCKS
+    if condition is Condition.NOT_RESUMED or facts.stuck_blocks >= SLOW_CLOSE_BLOCKS:
+        seconds, blocks = facts.stuck_s, facts.stuck_blocks
+    is_long = seconds >= LONG_S or blocks >= LONG_BLOCKS
+    return Ability(condition, hindrances, is_long, seconds, is_resuming=is_resuming)
 
 
 def condition_of(channel: Channel, facts: ChannelFacts) -> Condition:
@@ -205,8 +213,12 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
 def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:
     # The advice for an absent peer names a forced close.
     may_force = facts.cause is None or facts.cause.tag not in AGAINST_FORCE
-    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and not facts.is_connected and may_force:
+    is_away = not (facts.is_connected or facts.is_peer_untried)
+    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and is_away and may_force:
         yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
+    if condition is Condition.READY and facts.silence is not None:
+        why, _, do = one_line(facts.silence.reason).partition("; ")
+        yield Hindrance(Condition.MEMBERS_ASLEEP, why, do)
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
     if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (

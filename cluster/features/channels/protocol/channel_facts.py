@@ -28,6 +28,10 @@ class ChannelFacts(Value, frozen=True):
         forwarding: None until the peer has sent its `channel_update`.
         stuck_s, stuck_blocks: for how long it has been opening, closing, or open and not ready.
         reorganised: the height at which the peer took the funding as confirmed, and its other height now, or 0.
+        silence: whom to start, if members that count as awake do not answer.
+        is_peer_untried: the peer was connected until the host hung up for lack of members.
+        lately: for how many seconds and blocks an opening or a close has had a cause, or a peer that is back has
+            not resumed the channel.
     """
 
     is_connected: bool = False
@@ -43,3 +47,6 @@ class ChannelFacts(Value, frozen=True):
     stuck_s: U32 = 0
     stuck_blocks: U32 = 0
     reorganised: tuple[U32, U32] | None = None
+    silence: Refused | None = None
+    is_peer_untried: bool = False
+    lately: tuple[U32, U32] | None = None

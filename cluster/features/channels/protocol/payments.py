@@ -37,6 +37,12 @@ class PayInvoices(Value, frozen=True, tag="pay"):
     are_withdrawn: bool = False
 
 
+class AskPayments(Value, frozen=True, tag="ask-payments"):
+    """Asks a host of revision 9 for the news of those of these payments that it has stored. It starts none."""
+
+    ids: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
+
+
 class NewInvoice(Value, frozen=True):
     """An invoice for the host to sign. `made_s` is a Unix time, and `note` becomes its description."""
 
@@ -82,7 +88,9 @@ class CancelInvoices(Value, frozen=True, tag="cancel-invoices"):
 BEING_PAID = "invoice-being-paid"
 """The tag of a cancellation that comes after the HTLCs were accepted, and before their preimage is known."""
 
-PaymentAsks = AskQuote | PayInvoices | AddInvoices | AskInvoices | RestoreInvoices | CancelInvoices
+PaymentAsks = (
+    AskQuote | PayInvoices | AskPayments | AddInvoices | AskInvoices | RestoreInvoices | CancelInvoices
+)
 
 
 class Progress(StrEnum):
@@ -170,6 +178,8 @@ class News(Value, frozen=True):
     invoices: Annotated[tuple[InvoiceNews, ...], Meta(max_length=MAX_BATCH)] = ()
     quote: Quote | None = None
     refused: Refused | None = None
+    lacks_members: Annotated[bool, SINCE_14] = False
+    """Set beside new invoices if too few members answer. The status then names them."""
 
 
 class PaymentRequest(Value, frozen=True):

@@ -24,6 +24,7 @@ from cluster.features.channels.host.paying.telling import Proven, Teller
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import ShowEnded
 from cluster.features.channels.protocol.payments import (
+    AskPayments,
     AskQuote,
     PayInvoices,
     PaymentNews,
@@ -88,12 +89,27 @@ class Payer:
 
     # Clients and members.
 
-    def answer(self, asks: AskQuote | PayInvoices, message: Message) -> None:
+    def answer(self, asks: AskQuote | PayInvoices | AskPayments, message: Message) -> None:
         """Take a client's request, and answer it. Raise Refusal if a quote is refused, or a request has no id."""
         if isinstance(asks, AskQuote):
             news = replace(blank_news(self._wallet), quote=self._quote(asks, message.header.sender))
             send_news(self._wallet, message, news)
-            return
+        elif isinstance(asks, AskPayments):
+            self._show(asks, message)
+        else:
+            self._pay(asks, message)
+
+    def _show(self, asks: AskPayments, message: Message) -> None:
+        known: list[Pending] = []
+        ended: dict[bytes, list[bytes]] = {}
+        for payment_id in dict.fromkeys(asks.ids):
+            if (pending := self._ledger.open.get(payment_id)) is not None:
+                known += [pending] if pending.client == message.header.sender else []
+            elif sum(map(len, ended)) < MAX_ANSWER_BYTES and (payload := self._ledger.ending(payment_id)):
+                ended.setdefault(payload, []).append(payment_id)
+        self._teller.send(message, self._news(known), [_proven(*each) for each in ended.items()])
+
+    def _pay(self, asks: PayInvoices, message: Message) -> None:
         known: list[Pending] = []
         refused: list[PaymentNews] = []
         ended: dict[bytes, list[bytes]] = {}
@@ -141,6 +157,9 @@ class Payer:
         """Do what is due. The log's leader runs next, so nothing here needs another pass."""
         if now_ms >= self._review_at_ms and self.is_busy:
             self._review_at_ms, self._may_admit = now_ms + REVIEW_MS, True
+            is_judging = any(pending.ask_at_ms is None for pending in self._ledger.open.values())
+            if is_judging or not self._arrivals.is_empty:
+                self._wallet.rounds.call_roll()
             self._arrivals.review()
             self._judging.review(list(self._ledger.open.values()))
             self._sending.review()
@@ -245,9 +264,9 @@ class Payer:
     def _news(self, payments: Sequence[Pending]) -> list[PaymentNews]:
         """Return the news of open payments. While the log does not work, that is why they wait."""
         log, news = self._wallet.log, [pending.news() for pending in payments]
-        if log.is_working:
+        if (refusal := self._wallet.members.silence() if log.is_working else log.obstacle()) is None:
             return news
-        obstacle = shown(log.obstacle())
+        obstacle = shown(refusal)
         return [each if each.preimage else replace(each, trouble=obstacle) for each in news]
 
 

@@ -1,0 +1,71 @@
+"""Stores what the host proves about payments. Nothing here makes or sends a payment's request."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from assent._client.channels.news_line import NewsLine
+from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.reporting import Reporter
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.payments import AskPayments, News, PaymentNews
+from cluster.protocol.records.log import Body
+
+__all__ = ["catch_up", "store_results"]
+
+
+def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:
+    """Ask a host that has answered on this connection about the open payments, unless it is too old for that."""
+    for row in ledger.index.channels.requested() if line.has_release_14 else ():
+        news = line.ask(AskPayments((row.request_id,)), timeout_s)  # several proofs may not fit one answer
+        with ledger.locked():
+            store_results(ledger, line, [row], [news])
+            Reporter(ledger).report_channels()
+
+
+def store_results(
+    ledger: Ledger, line: NewsLine, requested: Sequence[Requested], arrived: Sequence[News]
+) -> bool:
+    """Store the news of these requests, under the client's lock. Return True if a record was added."""
+    by_request = {row.request_id: row.payment for row in requested}
+    records: dict[bytes, list[Body]] = {}
+    accounts: dict[bytes, tuple[str, str, bytes]] = {}
+    has_stored = False
+    for news in arrived:
+        proofs = Proofs(group_of(line.wallet), news)
+        for said in {said.id: said for said in news.payments if said.id in by_request}.values():
+            if said.id in records:  # the next result builds on this one
+                has_stored |= _append(ledger, records)
+            payment = ledger.index.load(by_request[said.id])
+            assert payment is not None
+            if proven := result_records(payment, said, proofs, ledger.now_ms()):
+                records[said.id] = proven
+                accounts.pop(said.id, None)
+            elif (account := _new_account(payment, said)) is not None:
+                accounts[said.id] = account
+    ledger.index.channels.store_accounts(accounts.values())
+    return _append(ledger, records) or has_stored
+
+
+def _append(ledger: Ledger, records: dict[bytes, list[Body]]) -> bool:
+    bodies = [body for proven in records.values() for body in proven]
+    records.clear()
+    if bodies:
+        ledger.append(bodies)
+    return bool(bodies)
+
+
+def _new_account(payment: Payment, said: PaymentNews) -> tuple[str, str, bytes] | None:
+    """Return the row for `store_accounts`, or None if the host says nothing new about an open request."""
+    channel = payment.channel
+    if channel is None or channel.request is None or channel.result is not None:
+        return None
+    # Progress never goes back, or a host could fill the event log.
+    claimed = (channel.progress, said.progress.value)
+    progress = next((stage for stage in (SENDING, UNDECIDED) if stage in claimed), "")
+    account = progress, trouble_of(said.trouble)
+    return None if account == (channel.progress, channel.trouble) else (*account, payment.id)
