@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 from msgspec.structs import asdict
 
-from assent._client.backups.backups import export_backup, report_shares, verify_copy
+from assent._client.backups.backups import export_backup, report_shares, verify_copy, verify_written
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
@@ -60,9 +60,19 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     copy, opened = open_backup(exported.content)
     parts = qr_parts(copy) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
-    call.output.talk(
-        f"wallet {exported.name}: store a copy off this device, then verify it with `assent backup check FILE`"
-    )
+    advice = "store a copy off this device, then verify it with `assent backup check FILE`"
+    # A member needs a new file for each channel. An unfinished wallet still needs the owner's acknowledgement.
+    if (
+        out
+        and is_channel_wallet(opened.charter)
+        and opened.may_receive
+        and read_config(datadir).role == "node"
+    ):
+        if verify_written(datadir, out, exported.content, opened):
+            advice = "the file is verified; keep it away from this device"
+        else:
+            advice = f"the file is verified, but is on this node's own disk; {advice}"
+    call.output.talk(f"wallet {exported.name}: {advice}")
     report_shares(exported.name, copy.sharing, call.output.report)
     _say_if_client(call, datadir)
     if is_channel_wallet(opened.charter) and (qr or read_config(datadir).role != "node"):

@@ -26,13 +26,17 @@ class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
 
 
 class MemberNeeds(Struct, frozen=True):
-    """`dealers` are those that the owner may name, and `terms_fault` says why the owner may set no terms, or is ""."""
+    """`dealers` are those that the owner may name, and `terms_fault` says why the owner may set no terms, or is "".
+
+    `local_place` is the member's index if the whole cluster is on one machine.
+    """
 
     has_backend: bool
     has_oracles: bool
     dealers: list[str]
     terms_fault: str
     is_given_up: bool
+    local_place: int | None = None
 
 
 class GetMemberNeeds(Request[MemberNeeds], frozen=True, tag="member-needs"):

@@ -87,8 +87,8 @@ def set_up(reader, btcd):
         eventually(reader.node(name).pending, "the proposal did not arrive")
         at = reader.types(name, approve, ID=subject)
         at.answer("same fingerprint.*: ", "yes")
-        at.answer("Chain backend: ", btcd.where)
-        at.answer("reach this machine.*: ", f"127.0.0.1:{free_port()}")
+        at.answer("Chain backend.*: ", "" if name == "home" else btcd.where)
+        at.answer(r"reach this machine.*\[127\.0\.0\.1:\d+\]: ", f"127.0.0.1:{free_port()}")
         at.answer("for the backup.*: ", "" if name == "cellar" else "~")
         reader.agrees(name, at, "waiting for the other|is ready")
     for at in reader.terminals:
@@ -114,6 +114,7 @@ def open_channel(reader, btcd, lnd):
     assert client.end() == 0, client.screen
     stick = reader.devices.people["office"].home
     file = reader.runs("office", backup.replace("/media/usb", str(stick)), r"[\w-]+\.json")
+    assert "assent backup show" in client.screen and "verified" in reader.terminals[-1].screen
     assert channels_in((stick / file).read_bytes())[0]
 
 

@@ -59,6 +59,7 @@ __all__ = [
     "report_epoch",
     "report_shares",
     "verify_copy",
+    "verify_written",
 ]
 
 
@@ -267,6 +268,15 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
     return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing)
+
+
+def verify_written(datadir: DataDir, path: Path, content: bytes, wallet: Wallet) -> bool:
+    """Read a node's new backup file back, and return `store_copy`. Raise ConfigError unless it holds `content`."""
+    if read_user_file(path, max_bytes=MAX_FILE_BYTES) != content:
+        raise ConfigError(f"{path} differs from what was written; use another disk", code="invalid-backup")
+    return store_copy(
+        datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, holders=wallet.holders
+    )
 
 
 def read_backup_file(path: Path) -> tuple[Backup, Wallet]:

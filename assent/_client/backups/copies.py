@@ -24,8 +24,8 @@ __all__ = [
 
 def store_copy(
     datadir: DataDir, wallet_id: str, copy: Path, *, is_complete: bool, holders: Holders | None
-) -> None:
-    """Record the path of a verified backup copy, if it is on another disk than `datadir`.
+) -> bool:
+    """Record the path of a verified backup copy, and return True, if it is on another disk than `datadir`.
 
     `is_complete` says that the copy has every owner's acknowledgement, and `holders` which later shares it restores.
     """
@@ -33,6 +33,8 @@ def store_copy(
         kinds = ["outside", "complete"] if is_complete else ["outside"]
         for kind in kinds + ([_shares_kind(holders)] if holders else []):
             write_private(_marker(datadir, wallet_id, kind), f"{copy.absolute()}\n".encode())
+        return True
+    return False
 
 
 def has_copy_outside(datadir: DataDir, wallet_id: str) -> bool:

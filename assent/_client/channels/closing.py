@@ -14,7 +14,7 @@ from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.close_outcome import NOT_CLOSED, CloseWatch, close_progress, is_ending
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
-from assent._client.channels.following import Follower
+from assent._client.channels.following import Follower, step_s
 from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.host_search import known_host
@@ -41,7 +41,7 @@ from lightning.log.state import Stage
 __all__ = ["Closing", "close_channel"]
 
 FIRST_ANSWER_S = 30.0
-"""How long the members and the peer get to sign a close, even if the user does not want to wait."""
+"""How long the members and the peer get to sign a close, unless `step_s` gives them less."""
 
 _OTHERS_ANSWER_S = 5.0
 _REQUEST_LIFE_MS = 24 * 3_600_000
@@ -111,7 +111,7 @@ def _other_coordinators(link: HostLink) -> list[CoordinatorEntry]:
 
 def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> Channel:
     info = find_channel(link.listing(status).channels, closing.prefix)
-    channel_id, deadline = bytes.fromhex(info.id), time.monotonic() + closing.wait_s
+    channel_id = bytes.fromhex(info.id)
     if info.phase is ChannelPhase.CLOSED or (
         info.phase is ChannelPhase.FAILED and not (closing.force and info.confirmations)
     ):
@@ -141,7 +141,9 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
     follower = Follower(
         link, channel_id, status, wallet.progress, frozenset({ChannelPhase.OPEN, ChannelPhase.PENDING})
     )
-    info = CloseWatch(follower, closing.force, raised_sats).follow(FIRST_ANSWER_S, deadline)
+    deadline = time.monotonic() + closing.wait_s
+    answer_s = step_s(FIRST_ANSWER_S, closing.wait_s, deadline)
+    info = CloseWatch(follower, closing.force, raised_sats).follow(answer_s, deadline)
     if link.stand_in is None:  # another coordinator may be behind
         store_accounts(wallet.ledger, follower.status)
     return info
@@ -221,7 +223,8 @@ def _cancel(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closin
         raise _is_pending(info)
     status = link.demand(Request(CancelChannel(channel_id)), "the channel was not cancelled")
     follower = Follower(link, channel_id, status, wallet.progress, frozenset(ChannelPhase))
-    info = follower.until(lambda info: info.phase not in UNFUNDED, time.monotonic() + FIRST_ANSWER_S)
+    answer_s = step_s(FIRST_ANSWER_S, closing.wait_s, time.monotonic() + closing.wait_s)
+    info = follower.until(lambda info: info.phase not in UNFUNDED, time.monotonic() + answer_s)
     if info.phase in UNFUNDED:
         raise Waiting(
             f"the members have not given up channel {short_id(info)} yet ({info.trouble or 'no answer'}); "

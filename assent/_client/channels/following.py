@@ -13,7 +13,14 @@ from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.channels.protocol.requests import Status
 
-__all__ = ["Follower"]
+__all__ = ["LEAST_STEP_S", "Follower", "step_s"]
+
+LEAST_STEP_S = 5.0
+
+
+def step_s(most_s: float, wait_s: float, deadline: float) -> float:
+    """Return how long the members and the peer get for a step. A `wait_s` of 0 only skips owners and blocks."""
+    return min(most_s, max(deadline - time.monotonic(), LEAST_STEP_S)) if wait_s else most_s
 
 
 @dataclass(slots=True)

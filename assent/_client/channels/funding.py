@@ -141,13 +141,15 @@ class Funding:
             classify(self.wallet, self.wallet.ledger.state()), draft.coins
         ), draft.change_sats
 
-    def choose(self, reserve: Reserve, rate_kvb: int) -> Choice | None:
-        """Return what `Reserve.choose` makes of the wallet's coins."""
+    def choose(self, reserve: Reserve, rate_kvb: int, kept_sats: Sequence[int] = ()) -> Choice | None:
+        """Return what `Reserve.choose` makes of the wallet's coins, and of further ones that it would keep."""
         selector = self._selector(refresh(self.wallet.ledger), rate_kvb, None)
         terms, usable = selector.terms, (it.coin for it in selector.candidates.values())
         coins = terms.worth([coin for coin in usable if not selector.coins.is_refused(coin.outpoint)])
         scripts, others_sats = 2 * [terms.wallet.script(terms.change)], exit_coins_sats(selector.coins, coins)
-        return reserve.choose(self.amount_sats, coins, others_sats, lambda inputs: terms.fee(inputs, scripts))
+        return reserve.choose(
+            self.amount_sats, coins, [*others_sats, *kept_sats], lambda inputs: terms.fee(inputs, scripts)
+        )
 
     def keeping(self, reserve: Reserve, shown: Draft, rate_kvb: int) -> tuple[Draft, int] | None:
         """Return a preview that leaves more of the reserve, if `shown` leaves too little."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningResumed
-from assent._client.channels.following import Follower
+from assent._client.channels.following import Follower, step_s
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.preparing import Opening, Preparation, opening_error
@@ -43,7 +43,7 @@ from taproot.framing import read_frame
 __all__ = ["Opening", "open_channel"]
 
 NEGOTIATION_S = 90.0
-"""How long the members and the peer get for each step before the funding, even if the user does not want to wait."""
+"""How long the members and the peer get for each step before the funding, unless `step_s` gives them less."""
 
 _REQUEST_LIFE_MS = 3_600_000
 _NOT_OPENED = "no channel was opened and no coins left the wallet"
@@ -123,8 +123,9 @@ class _Opener:
     def _advance(self) -> Callable[[], None] | None:
         """Give the command its instructed funding, or return the move of coins that must come first."""
         command, wallet = self.command, self.command.wallet
-        with host_link(command.unlock(), wallet.known.wallet) as link:
+        with host_link(command.unlocked(), wallet.known.wallet) as link:
             status = link.ask()
+            store_accounts(wallet.ledger, status)
             payment_id = self._resumed(link, status)
             status = cancel_stopped(link, wallet, status)
             if payment_id is None:
@@ -230,7 +231,8 @@ class _Opener:
         """Return the first status in which the channel has left `phases`. Raise if it has failed, or has not."""
         quiet = frozenset(ChannelPhase) - phases
         follower = Follower(link, channel_id, status, self.command.wallet.progress, quiet, self._asking)
-        info = follower.until(lambda info: info.phase not in phases, time.monotonic() + NEGOTIATION_S)
+        answer_s = step_s(NEGOTIATION_S, self.command.wait_s, self.command.deadline)
+        info = follower.until(lambda info: info.phase not in phases, time.monotonic() + answer_s)
         self._asking = ChannelProgressed(short_id(info), ChannelPhase.NEGOTIATING, "")
         if info.phase is ChannelPhase.FAILED:
             if not info.trouble:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -14,12 +14,13 @@ from msgspec.structs import replace
 
 from assent._client.channels.books import ensure_book, needs_book
 from assent._client.channels.events import OpeningPlanned
+from assent._client.channels.following import LEAST_STEP_S, step_s
 from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink, host_link, refusal_error
 from assent._client.channels.host_reliance import warn_if_host_needed
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer
-from assent._client.channels.reserve import Choice, Reserve, reserve_for
+from assent._client.channels.reserve import Choice, Reserve, reserve_for, stored_reserve
 from assent._client.channels.savings import Moves, Savings
 from assent._client.fees import Fee, choose_rate
 from assent._client.payments.command import PaymentCommand
@@ -31,13 +32,12 @@ from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Sta
 from lightning.book import DEFAULT_BITS
 from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN
-from policy.judging.exit_coins import exit_rate
 from policy.profile.wording import rate, sats
 from taproot.choose import Draft
 
 __all__ = ["Opening", "Preparation", "opening_error"]
 
-_TRIAL_S, _ASK_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 600_000
+_TRIAL_S, _ASK_EVERY_S, _REMIND_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 30.0, 600_000
 
 _MAX_UNSEEN_RATE_KVB = 100_000
 """The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
@@ -76,6 +76,7 @@ class Opening:
         move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
         bits: the size of the book, if one must be dealt.
         tries_peer: the peer gets a trial offer before coins are moved.
+        confirms_last: the user confirms after the trial. A script at a terminal expects only the passphrase's prompt.
     """
 
     peer: Peer
@@ -86,6 +87,7 @@ class Opening:
     move_wait_s: float | None = None
     bits: int = DEFAULT_BITS
     tries_peer: bool = True
+    confirms_last: bool = False
 
 
 class TrialStarted(Event, frozen=True):
@@ -94,6 +96,16 @@ class TrialStarted(Event, frozen=True):
     def describe(self) -> str:
         """Return what the command waits for."""
         return "checking that the channel can be opened"
+
+
+class TrialSlow(Event, frozen=True):
+    """The trial has no result yet, and gets another `left_s`."""
+
+    left_s: int
+
+    def describe(self) -> str:
+        """Return who is awaited, and for how long."""
+        return f"  still waiting for the members or the peer, for up to {self.left_s} s"
 
 
 class MovePlanned(Event, frozen=True):
@@ -144,15 +156,17 @@ class Preparation:
         self._has_warned = False
 
     def confirm_early(self) -> None:
-        """Show the funding before the passphrase is asked for, or raise if the coins are short and none may come."""
-        try:
-            self._show(*self._funding.preview(self._rate()))
-        except ChainError as error:
-            if error.code not in _SHORT:
-                raise
+        """Let the passphrase confirm a funding that seems affordable. Raise if coins are short and none may come."""
+        opening, reserve = self._opening, stored_reserve(self._wallet)
+        preview, shortage = self._preview(reserve, is_exact=True)
+        if preview is not None:
+            may_move = opening.savings and reserve.lacks_sats(*self._funding.leaves(preview[0]))
+            if not (may_move or opening.confirms_last):
+                self._show(*preview)
+        elif isinstance(shortage, ChainError) and opening.savings is None:
             last = Moves(self._command, None).last
-            if self._opening.savings is None and (last is None or last.is_final or last.payment.stop):
-                raise self._too_few(error, self._status_if_unlocked()) from None
+            if last is None or last.is_final or last.payment.stop:
+                raise self._too_few(shortage, self._status_if_any())
 
     def advance(self, link: HostLink, status: Status, *, is_asked: bool) -> Callable[[], None] | None:
         """Return None once all is ready, or else a move to wait for first. `is_asked` if the host has the channel."""
@@ -206,7 +220,8 @@ class Preparation:
 
         Without one, coins are about to move. Only then is the peer asked, since it may accept only one offer.
         """
-        opening, request_id, deadline = self._opening, os.urandom(32), time.monotonic() + _TRIAL_S
+        opening, request_id, slow_at = self._opening, os.urandom(32), time.monotonic() + LEAST_STEP_S
+        deadline = time.monotonic() + step_s(_TRIAL_S, self._command.wait_s, self._command.deadline)
         inputs = () if draft is None else draft.coins
         height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
         offers = opening.tries_peer and draft is None
@@ -228,8 +243,13 @@ class Preparation:
                 raise opening_error(refused, lead)
             elif is_late:
                 raise Waiting(
-                    f"{lead}: the host has no result yet; run this command again", code="channel-waiting"
+                    f"{lead}: the members or the peer have not answered in time; check that they run, and run this "
+                    "command again with a longer --wait",
+                    code="channel-waiting",
                 )
+            if time.monotonic() >= slow_at:
+                slow_at += _REMIND_EVERY_S
+                self._wallet.progress(TrialSlow(round(deadline - time.monotonic())))
             link.connection.wait(lambda: False, _ASK_EVERY_S)
 
     # The funding.
@@ -265,23 +285,24 @@ class Preparation:
 
     # Too few coins.
 
-    def _choose(self, reserve: Reserve) -> Choice | None:
+    def _choose(self, reserve: Reserve, kept_sats: Sequence[int] = ()) -> Choice | None:
         """Return the funding after a deposit. An estimate may rise until that confirms, so allow for twice as much."""
-        return self._funding.choose(reserve, self._opening.fee.rate_kvb or 2 * self._rate())
+        return self._funding.choose(reserve, self._opening.fee.rate_kvb or 2 * self._rate(), kept_sats)
 
-    def _status_if_unlocked(self) -> Status | None:
-        if self._command.confirm is None:
-            with suppress(ClusterError), host_link(self._command.unlock(), self._wallet.known.wallet) as link:
-                return link.demand()
+    def _status_if_any(self) -> Status | None:
+        client = self._command.unlock()
+        with suppress(ClusterError), host_link(client, self._wallet.known.wallet) as link:
+            return link.demand()
         return None
 
     def _too_few(self, shortage: ClusterError, status: Status | None) -> ClusterError:
-        reserve = Reserve(exit_rate(None)) if status is None else reserve_for(self._wallet, status)
+        reserve = stored_reserve(self._wallet) if status is None else reserve_for(self._wallet, status)
         choice, receive = self._choose(reserve), f"`assent receive --wallet {self._name}`"
         if choice is None:
-            advice = (
-                f"the open channels first need a coin of {sats(reserve.meanwhile_sats)}; send it to {receive}"
-            )
+            advice = f"the open channels first need a coin of {sats(reserve.meanwhile_sats)}"
+            if (then := self._choose(reserve, [reserve.meanwhile_sats])) and then.missing_sats:
+                advice += f", and the new one needs {sats(then.missing_sats)} more in a separate payment"
+            advice += f"; send that to {receive} and let it confirm"
         elif not choice.missing_sats:
             return shortage
         else:
@@ -289,9 +310,11 @@ class Preparation:
             other = "" if self._opening.savings else ", or add `--from WALLET` to move it from your savings"
             advice = (
                 f"with its fee and a reserve of {sats(reserve.receiving_sats)}{basis}, "
-                f"{'the' if status else 'a first'} channel needs {sats(choice.missing_sats)} more; send that to "
+                f"the channel needs {sats(choice.missing_sats)} more; send that to "
                 f"{receive} and let it confirm{other}"
             )
+        if status is None:
+            advice += "; this is an estimate, since the host did not answer"
         return type(shortage)(f"{shortage}; {advice}", code=shortage.code)
 
     @property

@@ -7,8 +7,10 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import NamedTuple
 
+from assent._client.payment_state.channel_accounts import read_accounts
 from assent._client.state import SyncedWallet
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.records.channel_accounts import AccountStage
 from lightning.log.state import Stage
 from lightning.values import MAX_HTLCS
 from policy.judging.exit_coins import (
@@ -21,7 +23,7 @@ from policy.judging.exit_coins import (
 from taproot import MAX_INPUTS, Coin
 from taproot.build import DUST_SATS
 
-__all__ = ["Choice", "Reserve", "exit_rate_of", "reserve_for", "reserve_sats"]
+__all__ = ["Choice", "Reserve", "exit_rate_of", "reserve_for", "reserve_sats", "stored_reserve"]
 
 _TRIED_COINS = 12
 
@@ -106,9 +108,7 @@ class Reserve:
 def reserve_for(wallet: SyncedWallet, status: Status) -> Reserve:
     """Return what a funding must leave beside the certified channels."""
     seen = {hosted.channel for hosted in status.channels if hosted.view and hosted.view.funding_height}
-    change_sats = {
-        held.coin.outpoint.txid: held.coin.amount_sats for held in wallet.book.coins() if not held.height
-    }
+    change_sats = _unmined_sats(wallet)
     mined, coming_sats = 0, []
     for channel in status.state.channels:
         if channel.terms is None or channel.stage not in {Stage.FUNDING, Stage.FUNDED}:
@@ -118,6 +118,25 @@ def reserve_for(wallet: SyncedWallet, status: Status) -> Reserve:
         else:
             mined += 1
     return Reserve(exit_rate_of(status), mined, tuple(coming_sats))
+
+
+def stored_reserve(wallet: SyncedWallet) -> Reserve:
+    """Estimate the reserve without the host, from the channels last seen and the default exit rate."""
+    change_sats, mined, coming_sats = _unmined_sats(wallet), 0, []
+    confirmed = {held.coin.outpoint.txid for held in wallet.book.coins() if held.height}
+    for account in read_accounts(wallet.ledger).values():
+        txid = account.funding[0]
+        if account.stage is AccountStage.UNFUNDED and txid in change_sats:
+            coming_sats.append(change_sats[txid])
+        elif account.stage is AccountStage.UNFUNDED:
+            mined += txid in confirmed
+        else:
+            mined += account.stage in {AccountStage.OPENING, AccountStage.OPEN}
+    return Reserve(exit_rate(None), mined, tuple(coming_sats))
+
+
+def _unmined_sats(wallet: SyncedWallet) -> dict[bytes, int]:
+    return {held.coin.outpoint.txid: held.coin.amount_sats for held in wallet.book.coins() if not held.height}
 
 
 def _subsets(coins: Sequence[Coin]) -> Iterator[tuple[Coin, ...]]:

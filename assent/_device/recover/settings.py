@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from assent.events import Event, Level
 from cluster.admin.dates import local_date
 from cluster.errors import ClusterError, ConfigError, one_line
-from cluster.io.walletdb.backend_config import BackendConfig, CoreBackend, NodeBackend
+from cluster.io.walletdb.backend_config import backend_text
 from cluster.process.config import Config, parse_config
 from cluster.process.kept_configs import with_kept
 from cluster.protocol.roster.roster import Roster
@@ -90,16 +90,10 @@ def settings_restored(
 
 def _lines(config: Config) -> Iterator[str]:
     if config.chain:
-        yield f"gets the chain from {', '.join(map(_where, config.chain))}"
+        yield f"gets the chain from {', '.join(map(backend_text, config.chain))}"
     if config.socks:
         yield f"uses the proxy {config.socks}"
     if config.oracle:
         yield "is an oracle"
     if config.oracles:
         yield f"asks the oracles {', '.join(config.oracles)}"
-
-
-def _where(backend: BackendConfig) -> str:
-    if isinstance(backend, CoreBackend):
-        return f"{backend.url}, with the file {backend.cookie_file or backend.password_file}"
-    return backend.where if isinstance(backend, NodeBackend) else f"{backend.host}:{backend.port}"

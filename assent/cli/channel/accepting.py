@@ -9,7 +9,7 @@ import click
 from assent._client.channels.accepting import Accepting, accept_channels, parse_invitation, stop_accepting
 from assent._client.channels.peers import parse_peer
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, known_channel_wallet, linked, wallet_option
+from assent.cli.channel.options import LIMITS, backup_advice, known_channel_wallet, linked, wallet_option
 from chain.connector import is_local, is_onion
 from cluster.errors import UsageError
 from cluster.features.channels.protocol.accepting import CALL_HOURS
@@ -103,8 +103,10 @@ def _term_lines(done: Accepting, wallet: str) -> Iterator[str]:
         yield f"the members have not reported the wallet's coins; each channel needs {sats(done.reserve_sats)} there"
     elif done.missing_sats:
         yield (
-            f"FIRST send the wallet {sats(done.missing_sats)} in one payment, for a forced close, and let it confirm; "
-            f"`assent receive --wallet {wallet}` shows an address"
+            f"the reserve for forced closes lacks {sats(done.missing_sats)} for one more channel; send that in one "
+            f"payment to `assent receive --wallet {wallet}`, and let it confirm\n"
+            "  until then the members may decline the channel, and if it opens, it and your others may receive less"
         )
+    yield backup_advice(wallet)
     yield "\nthe peer runs this, on lnd 0.21 or later with --protocol.simple-taproot-chans:"
     yield f"  {done.command}"

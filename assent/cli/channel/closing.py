@@ -41,7 +41,8 @@ __all__ = ["close"]
     default="10m",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the peer and for the closing transaction to confirm; 0s does not wait.",
+    help="How long to wait for the peer and for the closing transaction to confirm; 0s waits only for "
+    "signatures, up to 30s.",
 )
 @yes_option
 def close(

@@ -8,12 +8,15 @@ from functools import partial
 import click
 from click.core import ParameterSource
 
+from assent._client.channels.funding import load
 from assent._client.channels.opening import Opening, open_channel
 from assent._client.channels.peers import parse_peer
 from assent._client.channels.savings import savings_of
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.repeats import was_broadcast
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, known_channel_wallet, wallet_option
+from assent.cli.channel.options import LIMITS, backup_advice, known_channel_wallet, wallet_option
 from assent.cli.channel.views import print_channel
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import is_started_by_hand, paying, unpaid_on_usage_error
@@ -57,8 +60,8 @@ _MOVE_WAIT_S = 2 * 3_600
     default="10m",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the owners' approvals and for the channel's 6 confirmations; 0s does not wait. "
-    "Without this option, a move from the savings gets another 2h.",
+    help="How long to wait for the peer, the owners' approvals and the channel's 6 confirmations; 0s waits only "
+    "for the members and the peer. Without this option, a move from the savings gets another 2h.",
 )
 @yes_option
 def open_command(
@@ -107,12 +110,24 @@ def open_command(
     with paying(call, known, wait_s=wait_s, confirms=not yes) as command:
         is_offered = not yes and not call.output.as_json and is_started_by_hand()
         agrees = partial(confirmed_by_user, "Move it? Type yes") if is_offered else None
-        opening = replace(opening, savings=savings_of(command.wallet, source, agrees))
+        opening = replace(
+            opening, savings=savings_of(command.wallet, source, agrees), confirms_last=is_offered
+        )
         try:
             print_channel(call.output, open_channel(command, opening))
         except KeyboardInterrupt:
-            call.output.interruption_advice = (
-                "nothing was undone; run the same command again to continue, or cancel the channel with "
-                "`assent channel close ID` while it is not funded"
-            )
+            call.output.interruption_advice = _after_interruption(command, opening)
             raise
+    call.output.talk(backup_advice(known.wallet.charter.name))
+
+
+def _after_interruption(command: PaymentCommand, opening: Opening) -> str:
+    advice = "nothing was undone; run the same command again to continue"
+    if command.payment_id is not None:
+        state, payment = load(command.wallet, command.payment_id)
+        if was_broadcast(state, payment):
+            return f"{advice}; {backup_advice(command.wallet.known.wallet.charter.name)}"
+        return f"{advice}, or cancel the channel with `assent channel close {payment.short_id}` while it is not funded"
+    if opening.savings is not None:
+        return f"{advice}; `assent payments --wallet {opening.savings.name}` shows any move that has started"
+    return advice

@@ -17,7 +17,7 @@ from assent.cli.client import as_client, client_datadir
 from cluster.process.party import opened
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 
-__all__ = ["LIMITS", "id_argument", "known_channel_wallet", "linked", "wallet_option"]
+__all__ = ["LIMITS", "backup_advice", "id_argument", "known_channel_wallet", "linked", "wallet_option"]
 
 LIMITS = f"Channels pay invoices and receive, but do not forward. {TRUSTED.capitalize()}."
 
@@ -26,6 +26,14 @@ wallet_option = click.option(
 )
 
 id_argument = click.argument("prefix", metavar="ID")
+
+
+def backup_advice(wallet: str) -> str:
+    """Return the reminder that every new channel needs."""
+    return (
+        f"once the channel is open, run `assent backup show --wallet {wallet} --out FILE` on a member, because an "
+        "older backup cannot recover it"
+    )
 
 
 def known_channel_wallet(call: Call, name: str) -> KnownWallet:

@@ -80,7 +80,7 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
         yield f"    {listing.graph_loading.describe()}, so a payment may find no route yet"
     yield f"  dealing key: {listing.dealing_key}"
     yield f"  unused books: {len(listing.books)}" + (
-        "" if listing.books else "; make one with `assent channel deal`"
+        "" if listing.books else "; on a dealer, `assent channel open` and `accept` deal one"
     )
     others = f"; not awake: {', '.join(asleep)}" if asleep else ""
     yield (
@@ -114,7 +114,7 @@ def _reasons(channel: Channel, *left_out: ChannelWarningCode) -> list[str]:
 
 def _ours(channel: Channel) -> str:
     if channel.waiting_sats:
-        return f", {sats(channel.waiting_sats)} returns {_when_back(channel)}"
+        return f", {_waiting(channel)} returns {_when_back(channel)}"
     if channel.returned_sats:
         return f", {sats(channel.returned_sats)} returned"
     has_ended = channel.phase in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
@@ -170,9 +170,14 @@ def _closing_lines(channel: Channel) -> Iterator[str]:
         yield f"  {verb}{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
     if channel.waiting_sats:
         when = _when_back(channel)
-        yield f"  {sats(channel.waiting_sats)} returns to the wallet {when}; keep the members on until then"
+        yield f"  {_waiting(channel)} returns to the wallet {when}; keep the members on until then"
     if channel.returned_sats:
         yield f"  {sats(channel.returned_sats)} is back in the wallet"
+
+
+def _waiting(channel: Channel) -> str:
+    fee = "" if channel.ending is ChannelEnding.MUTUAL else " less a sweep's fee"
+    return f"{sats(channel.waiting_sats)}{fee}"
 
 
 def _when_back(channel: Channel) -> str:

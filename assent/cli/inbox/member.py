@@ -33,6 +33,7 @@ from cluster.admin.pending import CopyAwaited, WalletProposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError, one_line
 from cluster.features.channels.protocol.terms import cap_of, checked_terms, dealer_of, peers_of
 from cluster.io.transport.own_address import own_address
+from cluster.io.walletdb.backend_config import backend_text
 from cluster.process.config import Config, read_config
 from cluster.process.live_settings import bind_of, check_port
 from cluster.protocol.messages.codec import decode
@@ -135,7 +136,7 @@ class _Approval:
             call, Found(matter, matter.id), "Does every other owner see the same fingerprint?"
         )
         is_accepted = acknowledge_channels(call, self._charter, is_given=self._reply.accept_unreviewed)
-        config = self._with_listener(self._with_backend(read_config(node.datadir), needs))
+        config = self._with_listener(self._with_backend(read_config(node.datadir), needs), needs)
         (cap, dealer, peers), path = self._terms(needs), self._backup()
         signer = owner_signer(call, node)
         use_settings(node, config, signer)
@@ -164,8 +165,14 @@ class _Approval:
         return self._backup()
 
     def _with_backend(self, config: Config, needs: MemberNeeds) -> Config:
+        client = read_config(self._call.locate("client"))
+        # Without the client's proxy, its server would learn this machine's address.
+        usual = "; ".join(map(backend_text, client.chain)) if client.socks in {"", config.socks} else ""
+
         def tested(urls: str) -> Config:
-            chosen = replace(config, chain=backends_of(urls.split(), Network(config.network), Credentials()))
+            is_usual, network = usual and urls == usual and not self._given.chain, Network(config.network)
+            chain = client.chain if is_usual else backends_of(urls.split(), network, Credentials())
+            chosen = replace(config, chain=chain)
             if not chosen.chain:
                 raise UsageError("a member has no default chain backend; give a URL", code="no-backend")
             report = check_backend(self._output.report, self._node.datadir, chosen)
@@ -180,13 +187,16 @@ class _Approval:
         if not self._given.chain and (config.chain or (needs.has_oracles and oracles_suffice)):
             self._output.talk(f"This member keeps its {'chain backend' if config.chain else 'oracles'}.")
             return config
-        return self._choose(self._given.chain, _BACKEND, None, tested) or config
+        return self._choose(self._given.chain, _BACKEND, usual or None, tested) or config
 
-    def _with_listener(self, config: Config) -> Config:
+    def _with_listener(self, config: Config, needs: MemberNeeds) -> Config:
         if not self._given.listen and (config.member_listen or not config.chain):
             return config
         # Behind a proxy, the machine's own address may be meant to stay unknown.
         own = own_address() if self._asks and not config.socks else ""
+        usual = f"{own}:{DEFAULT_PORT}" if own else "none"
+        if needs.local_place is not None:
+            usual = f"127.0.0.1:{DEFAULT_PORT + needs.local_place}"
         question = (
             f"{self._hostile + 1} members must listen for the others, so that channels are safe without the host.\n"
             "Address at which they reach this machine, or none"
@@ -198,10 +208,7 @@ class _Approval:
             check_port(bind_of(chosen), bind_of(config))
             return chosen
 
-        return (
-            self._choose(self._given.listen, question, f"{own}:{DEFAULT_PORT}" if own else "none", checked)
-            or config
-        )
+        return self._choose(self._given.listen, question, usual, checked) or config
 
     def _terms(self, needs: MemberNeeds) -> tuple[str, str, str]:
         cap, dealer, peers = self._given.cap, self._given.dealer, self._given.peers

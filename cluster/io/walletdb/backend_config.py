@@ -12,7 +12,15 @@ from chain.connector import is_onion, join_address
 from cluster.io.state_store.config import is_loopback, quoted
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
 
-__all__ = ["BackendConfig", "CoreBackend", "ElectrumBackend", "NodeBackend", "read_chain", "write_chain"]
+__all__ = [
+    "BackendConfig",
+    "CoreBackend",
+    "ElectrumBackend",
+    "NodeBackend",
+    "backend_text",
+    "read_chain",
+    "write_chain",
+]
 
 _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
@@ -58,6 +66,13 @@ class CoreBackend:
 
 
 BackendConfig = NodeBackend | ElectrumBackend | CoreBackend
+
+
+def backend_text(backend: BackendConfig) -> str:
+    """Name a backend for a person."""
+    if isinstance(backend, CoreBackend):
+        return f"{backend.url}, with the file {backend.cookie_file or backend.password_file}"
+    return backend.where if isinstance(backend, NodeBackend) else f"{backend.host}:{backend.port}"
 
 
 def read_chain(tree: Node) -> tuple[BackendConfig, ...]:

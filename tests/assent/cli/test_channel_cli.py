@@ -223,3 +223,21 @@ def test_a_member_recovers_its_share_from_the_seed_and_the_backup(home):
     keys, entry = home.world.keys["node0"], home.world.roster.nodes[0]
     records = recovery_records([(backup, wallet)], keys, entry, at_ms=0, random=os.urandom)
     assert [record.wallet_id for record in records if record.kind == "wallet"] == [wallet.wallet_id]
+
+
+@pytest.mark.slow
+def test_a_member_verifies_the_backup_that_it_writes(home, at_home, monkeypatch, tmp_path):
+    def show(name, fails=0):
+        at_home(
+            "backup", "show", "--wallet", "channels", "--out", str(tmp_path / name), at="node0", fails=fails
+        )
+        return at_home.said
+
+    with home.running():
+        assert "on this node's own disk" in show("near")
+        monkeypatch.setattr("assent._client.backups.backups.store_copy", lambda *_, **__: True)
+        assert "backup check" not in show("far")
+        monkeypatch.setattr(
+            "assent.cli.backup.write_private", lambda path, data, **_: path.write_bytes(data[:-9])
+        )
+        assert "verified" not in show("cut", fails=3)

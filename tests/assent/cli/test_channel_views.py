@@ -29,8 +29,13 @@ def channel(phase, **more):
 )
 def test_waiting_coins_say_when_they_return(more, when):
     closing = channel(ChannelPhase.FORCE_CLOSING, waiting_sats=8_000, **more)
-    assert f"8_000sat returns to the wallet {when};" in "".join(_channel_lines(closing))
-    assert f"8_000sat returns {when}" in "".join(_rows(closing))
+    assert f"8_000sat less a sweep's fee returns to the wallet {when};" in "".join(_channel_lines(closing))
+    assert f"8_000sat less a sweep's fee returns {when}" in "".join(_rows(closing))
+
+
+def test_a_close_by_agreement_needs_no_sweep():
+    closing = channel(ChannelPhase.CLOSING, waiting_sats=8_000, ending=ChannelEnding.MUTUAL)
+    assert "8_000sat returns" in "".join(_rows(closing))
 
 
 def test_an_ended_channel_is_listed_without_a_balance():

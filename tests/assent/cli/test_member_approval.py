@@ -19,7 +19,7 @@ from cluster.features.channels.protocol.terms import MAX_PEERS
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.io.walletdb.backend_config import NodeBackend
+from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
 from cluster.process.config import Config, read_config, write_config
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION
@@ -56,7 +56,7 @@ def datadir(tmp_path):
 @pytest.fixture
 def approve(world, datadir, monkeypatch):
     """Return a function that runs the command on node0, and presses Ctrl-C when it has nothing more to type."""
-    monkeypatch.setattr("assent.cli.call.Call.locate", lambda call: datadir)
+    monkeypatch.setattr("assent.cli.call.Call.locate", lambda call, role="": datadir)
     monkeypatch.setattr(Node, "_call", lambda node, request: call(world, "node0", request))
     monkeypatch.setattr(
         Node, "_call_as_owner", lambda _, request, key: call(world, "node0", request, as_owner=True)
@@ -156,6 +156,27 @@ def test_a_member_is_asked_for_the_backend_that_it_needs(
     approve(*["--setup"] * has_oracles, typed=("yes", "unreviewed", "http://al:hunter2@127.0.0.1:1"), wait=())
     screen = capsys.readouterr().err
     assert screen.count("Chain backend") == 2 and "hunter2" not in screen
+
+
+@pytest.mark.parametrize("socks", ["", "127.0.0.1:1"])
+def test_the_defaults_are_the_client_s_backend_and_a_loopback_port(approve, datadir, monkeypatch, socks):
+    client, chain = (
+        DataDir(datadir.root / "client", "mainnet"),
+        (ElectrumBackend("127.0.0.1", 1, True, bytes(32)),),
+    )
+    client.path.mkdir(parents=True)
+    write_private(
+        client.config_file, write_config(Config("client", "c", "mainnet", chain=chain, socks=socks))
+    )
+    write_private(datadir.config_file, write_config(Config("node", "node0", "mainnet")))
+    report = SimpleNamespace(where="", tip=SimpleNamespace(height=1), warnings=())
+    monkeypatch.setattr("assent.cli.call.Call.locate", lambda call, role="": client if role else datadir)
+    monkeypatch.setattr(member, "check_backend", lambda *_: report)
+    monkeypatch.setattr(member, "check_port", lambda *_: None)
+    approve(typed=("yes", "unreviewed", "", *(() if socks else ("", "1btc", "", "", ""))))
+    config = read_config(datadir)
+    assert config.chain == (() if socks else chain)
+    assert socks or config.member_listen.startswith("tcp://127.0.0.1:")
 
 
 @pytest.mark.parametrize("when", ["approved", "asked", "restarted"])

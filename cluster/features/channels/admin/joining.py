@@ -18,6 +18,8 @@ from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
 __all__ = ["answer_request"]
 
+_LOOPBACK = ("tcp://127.", "tcp://localhost:", "tcp://[::1]:")
+
 
 def answer_request(node: Node, request: GetMemberNeeds | ApproveChannels, now: Now, entropy: bytes) -> Result:
     """Answer either request. If ClusterError is raised, nothing has changed."""
@@ -51,8 +53,10 @@ def _needs(node: Node, subject: bytes) -> MemberNeeds:
         if not roster.has_left(key) and key not in node.judge.suspensions.keys
     ]
     by_oracles = bool(own and own.oracles and own.oracles.by_filters)
+    is_local = all(entry.endpoint.startswith(_LOOPBACK) for entry in roster.coordinators)
+    place = plan.charter.participant(node.identity.public) if is_local else None
     return MemberNeeds(
-        node.chain.has_backend, by_oracles, dealers, _terms_fault(node, plan.charter), plan.is_given_up
+        node.chain.has_backend, by_oracles, dealers, _terms_fault(node, plan.charter), plan.is_given_up, place
     )
 
 
