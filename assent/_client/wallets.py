@@ -16,11 +16,18 @@ from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES, Backup
-from cluster.protocol.wallets.channel_wallet import meant
+from cluster.protocol.wallets.channel_wallet import is_channel_scheme, meant
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import same_wallet
 
-__all__ = ["known_thresholds", "require_complete", "running_wallet", "shown_wallet", "verify_descriptor"]
+__all__ = [
+    "known_thresholds",
+    "require_complete",
+    "running_channel_wallets",
+    "running_wallet",
+    "shown_wallet",
+    "verify_descriptor",
+]
 
 
 def require_complete(wallet: Wallet | None) -> Wallet:
@@ -46,6 +53,12 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
     if summary.stage != Stage.COMPLETE:
         raise _incomplete(f"wallet {summary.name}")
     return summary, *open_backup(process.backup(summary.name).file.encode())
+
+
+def running_channel_wallets(datadir: DataDir) -> list[str]:
+    """Return the names of the complete channel wallets at the running node or coordinator."""
+    listed = process_of(datadir).wallets()
+    return [each.name for each in listed if is_channel_scheme(each.scheme) and each.stage == Stage.COMPLETE]
 
 
 def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:

@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 
 from assent._client.channels.current_capacity import current_capacity
-from assent._client.channels.overview import channel_wallet_ids, stored_channel_wallets
+from assent._client.channels.overview import channel_wallet_ids
 from assent._client.channels.stored_capacity import Capacity, read_capacity
+from assent._client.holdings import Balance, balance
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallet_of, wallets_of_client
@@ -15,7 +16,7 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import Level, ignore
 from cluster.devices.client_wallets import ClientWallets
-from cluster.errors import ConfigError, UsageError
+from cluster.errors import ChainError, ConfigError, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
@@ -24,9 +25,9 @@ from policy.profile.wording import remaining
 
 __all__ = [
     "capacities",
-    "channel_wallet_names",
     "channel_wallets",
     "only_payer",
+    "other_balances",
     "wallet_with_payment",
     "wallets_with_payments",
     "warn_of_stale_channels",
@@ -58,10 +59,27 @@ def capacities(synced: SyncedWallet, only: str) -> dict[str, Capacity | None]:
     return {name: current_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
 
 
-def channel_wallet_names(call: Call) -> list[str]:
-    """Return the names of the channel wallets that this client or viewer knows."""
-    datadir = call.locate("client")
-    return list(stored_channel_wallets(datadir)) if read_config(datadir).is_client_or_viewer else []
+def other_balances(call: Call, synced: SyncedWallet) -> dict[str, Balance]:
+    """Sync the other channel wallets, and return their balances. Warn of each that is unknown, old or incomplete."""
+    if (party := synced.ledger.party) is None:
+        return {}
+    wallets, balances = synced.channel_wallets, {}
+    if party.is_viewer:
+        with synced.ledger.locked():
+            book = wallets_of_client(party)
+        wallets = {name: KnownWallet.of(wallet_of(book, name)) for name in channel_wallet_ids(book)}
+    for name in sorted(wallets.keys() - {synced.known.wallet.charter.name}):
+        with open_wallet(synced.progress, party.datadir, wallets[name], party) as wallet:
+            if not synced.trouble:  # a backend that is away costs only one wait
+                wallet.sync()
+            if wallet.source is None:
+                trouble = one_line(wallet.trouble or synced.trouble)
+                call.output.talk(f"wallet {name} is not synced: {trouble}", Level.WARNING)
+            if party.is_viewer:
+                call.output.talk(f"this device knows only the coins of wallet {name}, not its channels")
+            with suppress(ChainError):
+                balances[name] = balance(wallet)
+    return balances
 
 
 def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:

@@ -25,6 +25,7 @@ _CODES_BY_STATUS = {
         "invoice-already-paid",
         "invoice-already-funded",
         "invoice-being-paid",
+        "invoice-cancelled",
         "payment-still-open",
         "payment-queued",
         "no-unconfirmed-payment",

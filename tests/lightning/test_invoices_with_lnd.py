@@ -109,6 +109,8 @@ def test_a_token_cancels_its_own_invoice_and_an_event_follows(tills):
         e["cancelled_invoice"] for e in own.get("events")["events"] if e["type"] == "invoice.cancelled"
     ]
     assert cancelled[-1]["key"] == "a"
+    again = own.post("invoices", {"key": "a", "amount_msat": 1_000, "description_hash": "cd" * 32})
+    assert again.error == (409, "invoice-cancelled")
 
 
 @pytest.mark.parametrize("lead", [0, 4, 12, 40])

@@ -276,6 +276,10 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
         wallet = story.cluster.wallet if name else story.cluster.savings
         return SimpleNamespace(wallet=wallet, ask=lambda wish, kind: answers[kind])
 
+    listed = [SimpleNamespace(name="channels", scheme=story.cluster.wallet.charter.spec, stage="complete")]
+    monkeypatch.setattr(
+        "assent._client.wallets.process_of", lambda _: SimpleNamespace(wallets=lambda: listed)
+    )
     monkeypatch.setattr("assent.cli.money.balance.is_relayed", lambda call: True)
     monkeypatch.setattr("assent.cli.money.relayed.first_device", service)
     assert purse("balance", *CHANNELS)["in_channels"] == own
@@ -333,8 +337,10 @@ def test_catching_up_starts_no_payment(story, monkeypatch):
     assert not cluster.payments and story.owned_msat() == 300_000_000
 
 
-def test_the_plain_balance_names_the_coins_of_the_channel_wallet(story):
+@pytest.mark.parametrize("is_viewer", [False, True])
+def test_the_plain_balance_names_the_coins_of_the_channel_wallet(story, monkeypatch, is_viewer):
     story.close("we agree")
+    monkeypatch.setattr("cluster.process.party.Party.is_viewer", is_viewer)
     story.purse.printed("balance")
     assert f"wallet channels: {story.cluster.balance_sats():_}sat available" in story.purse.said
 

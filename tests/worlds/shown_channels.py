@@ -65,8 +65,9 @@ class ScriptedHost:
             channel.proposal.peer, state, certificate_of(group, entry, state, acks), tip=110, awake=(0, 2),
             channels=(self.hosted,),
         )  # fmt: skip
-        patch.setattr("assent._client.channels.host_link.run_call", self._answer)
+        # In the other order, a first import of news_line would keep the patched function for good.
         patch.setattr("assent._client.channels.news_line.run_call", self._answer)
+        patch.setattr("assent._client.channels.host_link.run_call", self._answer)
         self.refusal = None
 
     def _answer(self, _connection, call, *_) -> None:

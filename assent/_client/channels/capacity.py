@@ -11,10 +11,8 @@ from assent._client.channels.accounts import store_accounts
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.listing import read_status
 from assent._client.channels.news_line import NewsLine
-from assent._client.channels.payments.results import catch_up
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
-from assent._client.payments.waiting import has_service
 from assent._client.state import SyncedWallet
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
@@ -35,8 +33,6 @@ def refresh_capacity(wallet: SyncedWallet, line: NewsLine) -> None:
     """Ask the host for the certified state, and store its figures. If that fails, the older ones stay."""
     with suppress(ClusterError):
         _store(wallet, HostLink(line.connection, line.wallet, _ANSWER_S).ask())
-        if not has_service(wallet):  # or the books could not explain those figures
-            catch_up(wallet.ledger, line, _ANSWER_S)
 
 
 class CapacityWatch:

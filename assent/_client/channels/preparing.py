@@ -319,7 +319,7 @@ class Preparation:
 
     @property
     def _note(self) -> str:
-        return f"for a channel of {sats(self._opening.amount_sats)} with {self._opening.peer.node_id.hex()}"
+        return f"for a channel of {self._opening.amount_sats:,} sat with {self._opening.peer.node_id.hex()}"
 
     def _plan_move(self, reserve: Reserve) -> Choice | None:
         """Return the funding for which coins may be moved. An opening gets one move, whatever changes afterwards."""

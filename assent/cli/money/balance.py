@@ -18,8 +18,9 @@ from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
+from assent._client.wallets import running_channel_wallets
 from assent.cli.call import Call, common
-from assent.cli.channel_wallets import capacities, channel_wallet_names, warn_of_stale_channels
+from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
@@ -49,32 +50,36 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance
       assent balance --wallet savings --json
     """
-    funds, freshness, channels = _read_balance(call, wallet)
-    names = [] if wallet else [name for name in channel_wallet_names(call) if name != funds.wallet]
-    others = {}
-    for name in names:
-        try:
-            others[name], synced, _ = _read_balance(call, name, has_capacity=name in channels)
-        except ClusterError as error:
-            call.output.talk(f"wallet {name} is left out: {error}", Level.WARNING)
-            continue
-        if synced.trouble and not freshness.trouble:
-            call.output.talk(one_line(f"wallet {name} may be out of date: {synced.trouble}"), Level.WARNING)
+    if (report := _relayed_report(call, wallet)) is not None:
+        others = {} if wallet else _balances_at_node(call, report.balance.wallet)
+        _print_balance(call.output, report.balance, report.freshness, {}, others)
+        return
+    with watching(call, wallet) as synced:
+        holdings.resend(synced)
+        channels = capacities(synced, wallet)  # first, since the wallet service then stores newer figures
+        funds, freshness = holdings.balance(synced), holdings.freshness(synced)
+        others = {} if wallet else other_balances(call, synced)
+        if not wallet and synced.ledger.party is None:
+            others = _balances_at_node(call, funds.wallet)
+        if not channels:  # otherwise their lines show their age
+            warn_of_stale_channels(call, synced)
     _print_balance(call.output, funds, freshness, channels, others)
 
 
-def _read_balance(
-    call: Call, wallet: str, *, has_capacity: bool = False
-) -> tuple[Balance, Freshness, dict[str, Capacity | None]]:
-    if (report := _relayed_report(call, wallet)) is not None:
-        return report.balance, report.freshness, {}
-    with watching(call, wallet) as synced:
-        holdings.resend(synced)
-        # First, since the wallet service then stores newer figures.
-        channels = {} if has_capacity else capacities(synced, wallet)
-        if not (channels or has_capacity):  # otherwise their lines show their age
-            warn_of_stale_channels(call, synced)
-        return holdings.balance(synced), holdings.freshness(synced), channels
+def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
+    """Return the balances of the other channel wallets, on a device that has no client."""
+    balances = {}
+    for name in sorted(set(running_channel_wallets(call.locate("client"))) - {own}):
+        try:
+            if (report := _relayed_report(call, name)) is not None:
+                balances[name] = report.balance
+            else:
+                with watching(call, name) as synced:
+                    warn_of_stale_channels(call, synced)
+                    balances[name] = holdings.balance(synced)
+        except ClusterError as error:
+            call.output.talk(f"wallet {name} is left out: {error}", Level.WARNING)
+    return balances
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import cache
 
-from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import refusal_error
 from assent._client.channels.invoices.locks import keep_locks
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.payments.results import refresh_books
 from assent._client.channels.receivable import has_recent_warnings, warnings_for
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.waiting import has_service
@@ -46,7 +46,7 @@ def issue(
             signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
         if line.cache_info().currsize and _needs_figures(wallet, line(), wishes):
-            refresh_capacity(wallet, line())
+            refresh_books(wallet, line())
     return issued
 
 

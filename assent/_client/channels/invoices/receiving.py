@@ -6,10 +6,10 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 
-from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import ANSWER_S, refusal_error
 from assent._client.channels.invoices.locks import forgotten_invoices
 from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.waiting import has_service
@@ -118,7 +118,7 @@ def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
         while page := wallet.ledger.index.invoices.watched(after, MAX_BATCH):
             _ask(wallet, line, tuple(payment_hash for _, payment_hash in page))
             after = page[-1][0]
-        refresh_capacity(wallet, line)
+        refresh_books(wallet, line)
 
 
 def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: bytes) -> None:
@@ -167,7 +167,7 @@ def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceR
             with suppress(PeerError):
                 line.wait(min(ask_at, end_s) - time.monotonic())
         if not has_service(wallet):
-            refresh_capacity(wallet, line)
+            refresh_books(wallet, line)
 
 
 def _ask(

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
+from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED
@@ -11,11 +13,24 @@ from assent._client.payment_state.channel_index import Requested
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
+from assent._client.payments.waiting import has_service
+from assent._client.state import SyncedWallet
+from cluster.errors import ClusterError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import AskPayments, News, PaymentNews
 from cluster.protocol.records.log import Body
 
-__all__ = ["catch_up", "store_results"]
+__all__ = ["catch_up", "refresh_books", "store_results"]
+
+_ANSWER_S = 2.0
+
+
+def refresh_books(wallet: SyncedWallet, line: NewsLine) -> None:
+    """Store the channels' figures, and the results of the payments that explain them. A failure keeps the old ones."""
+    refresh_capacity(wallet, line)
+    if not has_service(wallet):
+        with suppress(ClusterError):
+            catch_up(wallet.ledger, line, _ANSWER_S)
 
 
 def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:

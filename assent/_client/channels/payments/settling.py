@@ -6,10 +6,10 @@ import time
 from contextlib import nullcontext
 from typing import ClassVar
 
-from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
+from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
@@ -107,7 +107,7 @@ def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None
             driver = PaymentDriver(wallet, line, authority, only=plan.payment.id)
             driver.is_ready = quoted is not None
             if _follow(command, plan, line, driver) and not has_service(wallet):
-                refresh_capacity(wallet, line)
+                refresh_books(wallet, line)
     except (PeerError, AuthenticationError) as error:
         state, payment = _load(wallet, plan)
         if not (state.has_paid(payment) or state.is_final(payment)):
