@@ -185,6 +185,18 @@ def preimage_at(lnd, invoice):
     return b64decode(lnd.lookup(invoice)["r_preimage"]).hex()
 
 
+def test_a_failed_edge_is_avoided_in_the_next_attempt(net):
+    # This comes first, since the host prefers an edge that has carried a payment to the cheaper hint.
+    booked = net.world.budgets_sats()[0]
+    gone = {"node_id": net.hub.key, "chan_id": 300 << 40, "fee_base_msat": 1, "cltv_expiry_delta": 40}
+    before, bill = net.accounts(), net.bill(700_003, route_hints=[{"hop_hints": [gone]}])
+    failures = net.cluster.count("receive", "UpdateFailHtlc")
+    assert net.world.pay(bill).need()["preimage"] == preimage_at(net.shop, bill)
+    assert net.cluster.count("receive", "UpdateFailHtlc") == failures + 1
+    net.moved(before, shop_msat=700_003, fee_msat=fee_of(700_003))
+    net.world.budgets_reach(booked + booked_sats(700_003, fee_of(700_003)))
+
+
 def test_a_hundred_payments_each_way_over_two_hops_are_right_to_the_millisatoshi(net):
     before, booked, earlier = net.accounts(), net.world.budgets_sats()[0], len(net.forwards())
     sendable_msat, fees = net.world.listing()["sendable_msat"], list(map(fee_of, AMOUNTS_MSAT))
@@ -232,15 +244,6 @@ def test_a_payment_goes_in_parts_each_way(net):
     assert sum(htlc["status"] == "SUCCEEDED" for htlc in sent["htlcs"]) >= 4
     assert net.world.receipt(invoice) == sent["payment_preimage"]
     net.moved(before, shop_msat=-30_001_000 - int(sent["fee_msat"]), fee_msat=int(sent["fee_msat"]))
-
-
-def test_a_failed_edge_is_avoided_in_the_next_attempt(net):
-    gone = {"node_id": net.hub.key, "chan_id": 300 << 40, "fee_base_msat": 1, "cltv_expiry_delta": 40}
-    before, bill = net.accounts(), net.bill(700_003, route_hints=[{"hop_hints": [gone]}])
-    failures = net.cluster.count("receive", "UpdateFailHtlc")
-    assert net.world.pay(bill).need()["preimage"] == preimage_at(net.shop, bill)
-    assert net.cluster.count("receive", "UpdateFailHtlc") == failures + 1
-    net.moved(before, shop_msat=700_003, fee_msat=fee_of(700_003))
 
 
 def test_an_htlc_for_an_unknown_hash_fails(net):
