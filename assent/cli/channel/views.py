@@ -133,7 +133,7 @@ def _state(channel: Channel) -> str:
         and not channel.is_connected
         and not channel.closing_txid
     )
-    return f"{channel.phase} (peer offline)" if is_away else channel.phase
+    return f"{channel.phase} (not connected)" if is_away else channel.phase
 
 
 def _channel_lines(channel: Channel) -> Iterator[str]:
