@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Any, get_type_hints
+from typing import Any
 
 from msgspec import Meta
 from msgspec.structs import fields, replace
@@ -31,5 +31,4 @@ def _older(value: Any) -> Any:
 
 @cache
 def _new_defaults(kind: type[Value]) -> dict[str, object]:
-    hints = get_type_hints(kind, include_extras=True)
-    return {f.name: f.default for f in fields(kind) if SINCE_14 in getattr(hints[f.name], "__metadata__", ())}
+    return {f.name: f.default for f in fields(kind) if SINCE_14 in getattr(f.type, "__metadata__", ())}
