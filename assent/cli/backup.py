@@ -19,6 +19,7 @@ from cluster.protocol.members.copies import open_backup
 from cluster.protocol.wallets.backup import Sharing
 from cluster.protocol.wallets.backup_paper import qr_parts, qr_png, qr_text
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["backup"]
 
@@ -60,19 +61,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     copy, opened = open_backup(exported.content)
     parts = qr_parts(copy) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
-    advice = "store a copy off this device, then verify it with `assent backup check FILE`"
-    # A member needs a new file for each channel. An unfinished wallet still needs the owner's acknowledgement.
-    if (
-        out
-        and is_channel_wallet(opened.charter)
-        and opened.may_receive
-        and read_config(datadir).role == "node"
-    ):
-        if verify_written(datadir, out, exported.content, opened):
-            advice = "the file is verified; keep it away from this device"
-        else:
-            advice = f"the file is verified, but is on this node's own disk; {advice}"
-    call.output.talk(f"wallet {exported.name}: {advice}")
+    call.output.talk(f"wallet {exported.name}: {_next_step(datadir, out, exported.content, opened)}")
     report_shares(exported.name, copy.sharing, call.output.report)
     _say_if_client(call, datadir)
     if is_channel_wallet(opened.charter) and (qr or read_config(datadir).role != "node"):
@@ -100,6 +89,17 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
         },
         text,
     )
+
+
+def _next_step(datadir: DataDir, out: Path | None, content: bytes, wallet: Wallet) -> str:
+    advice = "store a copy off this device, then verify it with `assent backup check FILE`"
+    # A member needs a new file for each channel. An unfinished wallet still needs the owner's acknowledgement.
+    is_member = is_channel_wallet(wallet.charter) and read_config(datadir).role == "node"
+    if not (out and is_member and wallet.may_receive):
+        return advice
+    if verify_written(datadir, out, content, wallet):
+        return "the file is verified; keep it away from this device"
+    return f"the file is verified, but is on this node's own disk; {advice}"
 
 
 def _say_if_client(call: Call, datadir: DataDir) -> None:
