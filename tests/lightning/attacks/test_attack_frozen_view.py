@@ -13,7 +13,8 @@ from worlds.oracle_members import ORACLES, SMALL, OracleCluster, in_block
 from chain import blocks
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.signer import proven_channels
-from cluster.features.channels.signer.claiming import ChainWork, Claiming
+from cluster.features.channels.signer.chain_work import ChainWork
+from cluster.features.channels.signer.claiming import Claiming
 from cluster.protocol.messages.blocks import BlockPiece, BlockQuery
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind

@@ -30,7 +30,8 @@ from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
 if TYPE_CHECKING:
-    from cluster.features.channels.signer.claiming import Broadcasts, ChainWork, Claiming
+    from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
+    from cluster.features.channels.signer.claiming import Claiming
     from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ChannelWatch"]

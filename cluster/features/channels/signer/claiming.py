@@ -6,9 +6,9 @@ records still signs them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
@@ -22,7 +22,7 @@ from cluster.features.channels.protocol.orders import (
     ShowPreimage,
     SignClaim,
 )
-from cluster.features.channels.protocol.reports import Relay
+from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
 from cluster.features.channels.signer.claim_view import ClaimView
 from cluster.features.channels.signer.known_preimages import KnownPreimages
 from cluster.features.channels.signer.membership import Membership
@@ -43,8 +43,8 @@ from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
 from lightning.htlc_duties import Knowledge
 from lightning.log.state import PAYMENT_RULES, Channel
-from lightning.revocation import STATE_OLD, RevocationProof, is_revoked
-from lightning.sightings import Sight, Trace, Watch, watch_of
+from lightning.revocation import STATE_OLD, is_revoked
+from lightning.sightings import Sight, watch_of
 from lightning.values import Refusal, Value, decode, encode
 from lightning.views import ChannelView, Claim, HtlcClue
 
@@ -60,34 +60,6 @@ class Kept(Value, frozen=True):
     held: Held | None = None
     confirmed_child: bytes | None = None
     preimage: bytes | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class ChainWork:
-    """What the node's chain thread does for one wallet. It is immutable, so that the thread can keep it.
-
-    `funding_inputs`, `held` and `revoked` are by channel id, and `second_scripts` by the txid of a mined commitment.
-    """
-
-    watches: tuple[Watch, ...]
-    funding_inputs: Mapping[bytes, Sequence[Outpoint]]
-    held: Mapping[bytes, Sequence[Held]]
-    second_scripts: Mapping[bytes, bytes] = field(default_factory=dict)
-    revoked: Mapping[bytes, tuple[Channel, RevocationProof]] = field(default_factory=dict)
-
-    def to_broadcast(self, channel_id: bytes, trace: Trace | None, seen: Tx | None) -> list[Tx]:
-        """Return a channel's transactions that can and may confirm. `seen` is the last close that a block had."""
-        if seen is not None and channel_id in self.revoked and is_revoked(*self.revoked[channel_id], seen):
-            seen = None
-        return publishing.unconfirmed(self.held.get(channel_id, ()), trace, seen)
-
-
-@dataclass(frozen=True, slots=True)
-class Broadcasts:
-    """What the chain backend made of the held transactions. `warnings` name those that it keeps refusing."""
-
-    relays: tuple[Relay, ...] | None = None
-    warnings: tuple[str, ...] = ()
 
 
 class Claiming:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from chain.blocks import without_witness
 from chain.source import ChainTx
 from chain.spend_filters import matching
-from cluster.features.channels.signer.claiming import ChainWork
+from cluster.features.channels.signer.chain_work import ChainWork
 from cluster.features.channels.signer.mined import take_block
 from cluster.features.oracles.signer.proven_coins import MAX_UNDONE
 from lightning.bolt3.commitment import is_marked
