@@ -35,6 +35,9 @@ PAYMENT_RULES = 2
 RECOVERY_RULES = 3
 """The version of the rules from which members come back after a loss of records, or are replaced."""
 
+ISOLATION_RULES = 4
+"""The version of the rules from which no peer can get an entry refused, or use up a limit of another channel."""
+
 MAX_ENTRIES_AHEAD = 10_000
 """The most entries of the log for which a verdict on a proposal stays valid."""
 
