@@ -9,7 +9,9 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 from lightning.group import Group
-from lightning.log.state import Payment, Proposal, State
+from lightning.log.pieces import Head, head_of
+from lightning.log.sizes import check_listed
+from lightning.log.state import ISOLATION_RULES, Payment, Proposal, State
 from lightning.log.steps import (
     Ack,
     Certificate,
@@ -67,7 +69,13 @@ class _Identical:
 # A member compares each state with its certificate when that arrives, and again inside the next entry.
 @lru_cache(maxsize=4)
 def _hash_of_state(group: Group, key: _Identical) -> bytes:
-    return digest("state", (group, key.state))
+    if key.state.rules < ISOLATION_RULES:
+        return digest("state", (group, key.state))
+    return _hash_of_head(group, head_of(key.state))
+
+
+def _hash_of_head(group: Group, head: Head) -> bytes:
+    return digest("head", (group, head))
 
 
 def sign_ack(
@@ -106,7 +114,16 @@ def check_certified(group: Group, state: State, certificate: Certificate | None)
         return
     if (certificate.height, certificate.state_hash) != (state.height, state_hash(group, state)):
         raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for the state at height {state.height}")
+    check_listed(state, certificate.acks)
     check_certificate(certifiers(group, state), certificate)
+
+
+def check_head(group: Group, head: Head, certificate: Certificate) -> None:
+    """Raise Refusal unless `certificate` is valid and names the state with this head."""
+    group, height = certifiers(group, head.shared), head.shared.height
+    if (certificate.height, certificate.state_hash) != (height, _hash_of_head(group.bare, head)):
+        raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for the state at height {height}")
+    check_certificate(group, certificate)
 
 
 def vouches(certificate: Certificate, channel_id: bytes) -> int:

@@ -12,15 +12,12 @@ from lightning.log.tags import Tag
 from lightning.log.updates import live_ids
 from lightning.values import Refusal
 
-MAX_WALLET_HTLCS = 300
-"""The most HTLCs of peers in all channels together."""
-
 
 def take(group: Group, state: State, channel: Channel, step: Take) -> State:
     """Return the state with our next commitment. An HTLC that the peer settles in it counts as sent at once."""
     state, updates = state.with_channel(commitments.take(group, channel, step)), step.offered.updates
     if any(isinstance(update, Add) for update in updates):
-        _check_incoming_room(state)
+        sizes.check_incoming_room(state)
     if settled := {update.id: update.preimage or b"" for update in updates if isinstance(update, Settle)}:
         state = paying.with_paid(paying.with_preimages(state, settled.values()), channel.id, settled)
     return state
@@ -67,12 +64,3 @@ def without_removed(state: State, channel: Channel) -> State:
     if failed := paying.open_ids(state, channel.id) - live_ids(channel, is_ours=True):
         state = paying.with_failed(state, channel.id, failed)
     return receiving.without_finished(state)
-
-
-def _check_incoming_room(state: State) -> None:
-    count = sum(len(live_ids(channel, is_ours=False)) for channel in state.channels)
-    if count > MAX_WALLET_HTLCS:
-        reason = f"the wallet's channels would have {count} HTLCs, and the limit is {MAX_WALLET_HTLCS}"
-        raise Refusal(Tag.HTLC_COUNT, reason)
-    if state.rules >= PAYMENT_RULES:
-        sizes.check_room(state)

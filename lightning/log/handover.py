@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from lightning.group import Group
 from lightning.log.certificates import Signer, check_statement, statement
 from lightning.log.signers import rename
+from lightning.log.sizes import check_listed
 from lightning.log.state import Channel, Stage, State
 from lightning.log.steps import Handover, Resume, Retirement, Step
 from lightning.log.tags import Tag
@@ -87,6 +88,7 @@ def sign_retirement(
 
 def check_retirement(old: Group, state: State, retirement: Retirement) -> None:
     """Raise Refusal unless an old member has signed this retirement for the state's change of members."""
+    check_listed(state, (retirement,))
     message = _message(old, state, retirement.member, retirement.listed)
     check_statement(old, retirement.member, message, retirement.signature, "retirement")
 

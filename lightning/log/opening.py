@@ -16,12 +16,13 @@ from lightning.keys import basepoints
 from lightning.log.certificates import check_verdicts
 from lightning.log.returning import check_not_forgotten
 from lightning.log.signers import checked_signers
+from lightning.log.sizes import max_channels
 from lightning.log.state import MAX_FUNDING_INPUTS, Channel, Proposal, Stage, State
 from lightning.log.steps import Fund, Open
 from lightning.log.tags import Tag
 from lightning.log.updates import check_feerate
 from lightning.terms import Balances, Basepoints, Limits, Side, Terms
-from lightning.values import MAX_CHANNELS, MAX_HTLCS, Refusal
+from lightning.values import MAX_HTLCS, Refusal
 
 MIN_DUST_SATS, MAX_DUST_SATS = 354, 1_062
 MAX_DELAY = 2_016
@@ -47,8 +48,8 @@ def open_channel(group: Group, state: State, step: Open) -> State:
 
 def check_proposal(group: Group, state: State, proposal: Proposal) -> None:
     """Raise Refusal unless a proposal that has its verdicts could enter the log on top of `state`."""
-    if len(state.channels) >= MAX_CHANNELS:
-        raise Refusal(Tag.LOG_STEP, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one")
+    if len(state.channels) >= (most := max_channels(state)):
+        raise Refusal(Tag.LOG_STEP, f"the wallet has {most} channels, which is the limit; close one")
     check_unused(state.used_ids, proposal.channel, "this channel id")
     check_unused(state.used_ids, proposal.book.id, "this book")
     check_unused(state.used_indexes, proposal.index, f"key index {proposal.index}")

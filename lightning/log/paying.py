@@ -8,8 +8,17 @@ from msgspec.structs import replace
 
 from lightning.group import Group
 from lightning.log.certificates import check_payment_verdicts
-from lightning.log.sizes import MAX_ENTERED
-from lightning.log.state import MAX_AHEAD, MAX_PARTS, MAX_PAYMENTS, Add, Part, Paying, Payment, State
+from lightning.log.state import (
+    MAX_AHEAD,
+    MAX_ENTERED,
+    MAX_PARTS,
+    MAX_PAYMENTS,
+    Add,
+    Part,
+    Paying,
+    Payment,
+    State,
+)
 from lightning.log.steps import End, Pay
 from lightning.log.tags import Tag
 from lightning.preimages import hash_of

@@ -7,9 +7,8 @@ from collections.abc import Callable, Iterable, Sequence
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import capacity
+from lightning.log import capacity, sizes
 from lightning.log.commitments import check_may_continue
-from lightning.log.sizes import MAX_ACCEPTED_PARTS
 from lightning.log.state import Accepted, Channel, Fail, InvoiceLock, Part, Settle, Stage, State, Update
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
@@ -31,8 +30,7 @@ def accept(group: Group, state: State, step: Accept) -> State:
     if state.accepted_for(invoice.payment_hash) is not None:
         raise Refusal(Tag.HTLC_ONE_USE, "other HTLCs are already accepted for this invoice")
     check_distinct(step.htlcs)
-    if len(step.htlcs) + sum(len(each.parts) for each in state.accepted) > MAX_ACCEPTED_PARTS:
-        raise Refusal(Tag.HTLC_COUNT, f"the wallet holds at most {MAX_ACCEPTED_PARTS} accepted HTLCs")
+    sizes.check_accepted_room(state, len(step.htlcs))
     parts, htlcs = [], []
     for channel_id in dict.fromkeys(channel_id for channel_id, _ in step.htlcs):
         channel = active_channel(state, channel_id)
@@ -103,7 +101,8 @@ def without_finished(state: State) -> State:
     """Forget the accepted invoices of whose HTLCs no live commitment has any."""
     if not state.accepted:
         return state
-    live = {channel.id: live_ids(channel, is_ours=False) for channel in state.channels}
+    paid = map(state.channel, {part.channel for each in state.accepted for part in each.parts})
+    live = {channel.id: live_ids(channel, is_ours=False) for channel in paid if channel is not None}
     kept = (
         each for each in state.accepted if any(part.id in live.get(part.channel, ()) for part in each.parts)
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from functools import cached_property
 from typing import Annotated
 
 from msgspec import Meta
@@ -27,6 +28,7 @@ from lightning.values import (
     Msat,
     Sats,
     Value,
+    digest,
 )
 
 PAYMENT_RULES = 2
@@ -51,6 +53,12 @@ MAX_PAYMENTS = 256
 
 MAX_PARTS = 16
 """The most open HTLCs of one payment of ours."""
+
+MAX_ACCEPTED = MAX_CHANNELS * MAX_HTLCS
+"""Each accepted invoice has an HTLC in our oldest live commitment of some channel, so there cannot be more."""
+
+MAX_ENTERED = 8_192
+"""The most payments that a state remembers until their `last_height`."""
 
 MAX_AHEAD = 1_024
 """How far a payment's `last_height` may be ahead of the log."""
@@ -161,7 +169,7 @@ class Stage(StrEnum):
     ABANDONED = "abandoned"
 
 
-class Channel(Value, frozen=True):
+class Channel(Value, frozen=True, dict=True):
     """One channel. `ours` and `theirs` hold the live commitments, oldest first.
 
     Our updates are in `signed` while only the peer's newest commitment has them, and in `acked` from the peer's
@@ -197,10 +205,15 @@ class Channel(Value, frozen=True):
     first_payable_id: U63 = 0
     """The id of the peer's first HTLC under the rules for payments."""
 
-    @property
+    @cached_property
     def id(self) -> bytes:
         """The channel's id in Assent."""
         return self.proposal.channel
+
+    @cached_property
+    def hash(self) -> bytes:
+        """The hash by which a state's head names this version of the channel."""
+        return digest("piece/channel", self)
 
 
 class Payment(Value, frozen=True):
@@ -239,12 +252,17 @@ class Paying(Value, frozen=True):
     preimage: Bytes32 | None = None
 
 
-class Accepted(Value, frozen=True):
+class Accepted(Value, frozen=True, dict=True):
     """The peers' HTLCs that pay an invoice. It leaves the state when no live commitment has any of them."""
 
     invoice: InvoiceLock
     parts: Annotated[tuple[Part, ...], Meta(max_length=MAX_HTLCS)]
     preimage: Bytes32 | None = None
+
+    @cached_property
+    def hash(self) -> bytes:
+        """The hash by which a state's head names this version of the invoice."""
+        return digest("piece/accepted", self)
 
 
 class Return(Value, frozen=True):
@@ -261,7 +279,7 @@ class Return(Value, frozen=True):
     doubts: Annotated[tuple[tuple[U16, U63], ...], Meta(max_length=MAX_CHANNELS)] = ()
 
 
-class State(Value, frozen=True):
+class State(Value, frozen=True, dict=True):
     """A channel wallet after `height` entries. `State()` is the start, which needs no certificate."""
 
     height: U63 = 0
@@ -274,7 +292,7 @@ class State(Value, frozen=True):
     payments: Annotated[tuple[Paying, ...], Meta(max_length=MAX_PAYMENTS)] = ()
     entered: Annotated[tuple[tuple[U63, bytes], ...], Meta(max_length=MAX_AHEAD + 1)] = ()
     """By `last_height`, until that has passed, the first 8 bytes of the id of each payment that has entered."""
-    accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_CHANNELS * MAX_HTLCS)] = ()
+    accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_ACCEPTED)] = ()
     returns: Annotated[tuple[Return, ...], Meta(max_length=MAX_MEMBERS)] = ()
     epoch: Annotated[bytes, Meta(max_length=32)] = b""
     """The id of the share epoch whose members make the next entry, or empty for the first."""
@@ -283,12 +301,13 @@ class State(Value, frozen=True):
     handed_at: U63 = 0
     """The height of the last `members` step."""
 
+    @cached_property
+    def _by_id(self) -> dict[bytes, Channel]:
+        return {channel.id: channel for channel in self.channels}
+
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""
-        for channel in self.channels:  # several times as fast as `next`, and called for every message
-            if channel.proposal.channel == channel_id:
-                return channel
-        return None
+        return self._by_id.get(channel_id)
 
     def paying(self, payment_id: bytes) -> Paying | None:
         """Return the payment with this id, or None."""
@@ -300,4 +319,5 @@ class State(Value, frozen=True):
 
     def with_channel(self, changed: Channel) -> State:
         """Return this state with another version of one of its channels."""
-        return replace(self, channels=tuple(changed if it.id == changed.id else it for it in self.channels))
+        old = self.channel(changed.id)
+        return replace(self, channels=tuple([changed if it is old else it for it in self.channels]))

@@ -37,15 +37,15 @@ from lightning.log.steps import (
     Upgrade,
 )
 from lightning.log.tags import Tag
-from lightning.values import MAX_CHANNELS, Refusal, encode
+from lightning.values import Refusal, encode
 
 RULES = RECOVERY_RULES
 """The newest version of the rules in this package. It also follows every older one."""
 
-MAX_ENTRY_BYTES, MAX_STATE_BYTES = 200 * 1024, 780 * 1024
-"""A state, its certificate and an entry fit one message."""
+MAX_ENTRY_BYTES = 256 * 1024
+"""Holds a `resume` for all channels with the largest books, in which each of 7 members lists them all."""
 
-MAX_FIRST_STEPS = 4 * MAX_CHANNELS
+MAX_FIRST_STEPS = 128
 """The most steps of an entry under version 1 of the rules. Release 10 reads no more."""
 
 # Verdicts never expire, so no stage may come back. An abandoned channel that is funded after all takes no updates,
@@ -62,7 +62,7 @@ def apply(group: Group, state: State, entry: Entry) -> State:
     """Return the state after an entry whose fields are within the bounds of their types, or raise Refusal."""
     if entry.height != state.height + 1:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
-    _check_size(entry, MAX_ENTRY_BYTES, "the entry")
+    _check_size(entry, sizes.MAX_ENTRY_BYTES if sizes.is_shared(state) else MAX_ENTRY_BYTES)
     handover.check_may_step(group, state, entry.steps[0] if entry.steps else None)
     after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
     if after.rules < PAYMENT_RULES and len(entry.steps) > MAX_FIRST_STEPS:
@@ -77,10 +77,14 @@ def begin(group: Group, state: State, certificate: Certificate | None) -> State:
     check_certified(group, state, certificate)
     if certificate is None:
         return replace(state, height=1)
-    channels = tuple(commitments.count_revocation(group, certificate, channel) for channel in state.channels)
-    after = paying.without_old_marks(replace(state, height=state.height + 1, channels=channels))
-    for before, channel in zip(state.channels, channels, strict=True):
-        if len(channel.ours) < len(before.ours):
+    after = paying.without_old_marks(replace(state, height=state.height + 1))
+    counted = [
+        commitments.count_revocation(group, certificate, it) for it in state.channels if len(it.ours) == 2
+    ]
+    for channel in counted:
+        after = after.with_channel(channel)
+    for channel in counted:
+        if len(channel.ours) == 1:
             after = exchange.without_removed(after, channel)
     return after
 
@@ -90,7 +94,7 @@ def apply_steps(group: Group, state: State, steps: Iterable[Step]) -> State:
     for step in steps:
         handover.check_may_step(group, state, step)
         state = _apply_step(group, state, step)
-    _check_size(state, MAX_STATE_BYTES, "the state")
+    sizes.check_state(state)
     return state
 
 
@@ -224,6 +228,6 @@ def _without(state: State, removed: Channel) -> State:
     return receiving.without_finished(replace(state, channels=channels))
 
 
-def _check_size(value: Entry | State, most: int, what: str) -> None:
-    if (size := len(encode(value))) > most:
-        raise Refusal(Tag.LOG_STEP, f"{what} has {size:,} bytes, and the limit is {most:,}")
+def _check_size(entry: Entry, most: int) -> None:
+    if (size := len(encode(entry))) > most:
+        raise Refusal(Tag.LOG_STEP, f"the entry has {size:,} bytes, and the limit is {most:,}")

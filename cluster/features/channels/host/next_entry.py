@@ -7,12 +7,13 @@ from typing import TypeVar
 
 from cluster.features.channels.host.troubles import Trouble
 from lightning.group import Group
+from lightning.log.sizes import max_channels
 from lightning.log.state import State
 from lightning.log.steps import MAX_STEPS, Sign, Step
-from lightning.log.validator import MAX_ENTRY_BYTES, apply_steps
-from lightning.values import MAX_CHANNELS, Refusal, encode
+from lightning.log.validator import apply_steps
+from lightning.values import Refusal, encode
 
-_MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
+_MAX_BYTES, _SIGN_BYTES = 100 * 1024, 50 * 1024
 """A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
 
 _S = TypeVar("_S", bound=Step)
@@ -33,7 +34,7 @@ class NextEntry:
         is_long = self._bytes + len(encode(steps)) > _MAX_BYTES + is_sign * _SIGN_BYTES
         if (self.steps and is_long) or len(self.steps) + len(steps) > MAX_STEPS - (
             not is_sign
-        ) * MAX_CHANNELS:
+        ) * max_channels(self.state):
             raise Refusal(Trouble.ENTRY_FULL, "the next entry of the log is full")
         return apply_steps(self._group, self.state, steps)
 

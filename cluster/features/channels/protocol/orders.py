@@ -33,7 +33,6 @@ from lightning.log.steps import (
 )
 from lightning.revocation import RevocationProof
 from lightning.values import (
-    MAX_CHANNELS,
     MAX_HTLCS,
     MAX_MEMBERS,
     U32,
@@ -50,7 +49,7 @@ from lightning.values import (
 )
 from lightning.views import MAX_FEE_COINS, Claim
 
-MAX_ORDERS = 4 * MAX_CHANNELS
+MAX_ORDERS = 128
 
 MAX_ALIKE = 8
 """The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""

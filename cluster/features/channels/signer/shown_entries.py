@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from cluster.features.channels.protocol.exchange import ShownEntry
 from lightning.group import Group
-from lightning.log import validator
+from lightning.log import sizes, validator
 from lightning.log.certificates import certificate_of, check_ack
 from lightning.log.events import Acknowledged
 from lightning.log.state import State
@@ -50,6 +50,7 @@ def with_shown(group: Group, state: State, entries: tuple[Shown, ...], item: Sho
         return entries
     after = validator.apply(group, state, item.entry)
     subject = certificate_of(group, item.entry, after, ())
+    sizes.check_listed(after, acks)
     for ack in acks:
         check_ack(group, subject, ack)
     return _joined(entries, Shown(item.entry, after, acks))
