@@ -19,6 +19,7 @@ from lightning.log.steps import (
     End,
     Entry,
     Fact,
+    KnownRules,
     Lapsed,
     PaymentVerdict,
     Returning,
@@ -31,10 +32,17 @@ from lightning.values import Refusal, digest
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
-Subject = Proposal | Fact | Lapsed | Returning | Opened
+Subject = Proposal | Fact | Lapsed | Returning | Opened | KnownRules
 """What a plain verdict is about."""
 
-_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed", Opened: "opened", Returning: "returning"}
+_SUBJECTS = {
+    Proposal: "proposal",
+    Fact: "fact",
+    Lapsed: "lapsed",
+    Opened: "opened",
+    Returning: "returning",
+    KnownRules: "rules",
+}
 _DOMAIN = b"assent/channel/statement\x00"
 
 

@@ -160,10 +160,20 @@ class Seen(Value, frozen=True, tag="seen"):
     verdicts: Verdicts
 
 
-class Upgrade(Value, frozen=True, tag="upgrade"):
-    """Moves the log to the next version of the rules. Version 2 has payments, and 3 has `back`."""
+class KnownRules(Value, frozen=True):
+    """A member's statement that it knows a version of the rules."""
 
     rules: U16
+
+
+class Upgrade(Value, frozen=True, tag="upgrade"):
+    """Moves the log to a newer version of the rules. Version 2 has payments, and 3 has `back`.
+
+    Version 4 may follow any older one. It needs t + f `verdicts` on `KnownRules`, and an entry of its own.
+    """
+
+    rules: U16
+    verdicts: Verdicts = ()
 
 
 class Pay(Value, frozen=True, tag="pay"):

@@ -8,10 +8,20 @@ from msgspec.structs import replace
 
 from frost.nested import NestedSession
 from lightning.group import Group
-from lightning.log import commitments, exchange, handover, opening, paying, receiving, returning, sizes
+from lightning.log import (
+    commitments,
+    exchange,
+    handover,
+    opening,
+    paying,
+    receiving,
+    returning,
+    sizes,
+    upgrading,
+)
 from lightning.log.certificates import check_certified, check_verdicts
 from lightning.log.signers import rename
-from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES, Channel, Stage, State
+from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, RECOVERY_RULES, Channel, Stage, State
 from lightning.log.steps import (
     Accept,
     Back,
@@ -39,7 +49,7 @@ from lightning.log.steps import (
 from lightning.log.tags import Tag
 from lightning.values import Refusal, encode
 
-RULES = RECOVERY_RULES
+RULES = ISOLATION_RULES
 """The newest version of the rules in this package. It also follows every older one."""
 
 MAX_ENTRY_BYTES = 256 * 1024
@@ -64,6 +74,7 @@ def apply(group: Group, state: State, entry: Entry) -> State:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
     _check_size(entry, sizes.MAX_ENTRY_BYTES if sizes.is_shared(state) else MAX_ENTRY_BYTES)
     handover.check_may_step(group, state, entry.steps[0] if entry.steps else None)
+    upgrading.check_alone(entry.steps)
     after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
     if after.rules < PAYMENT_RULES and len(entry.steps) > MAX_FIRST_STEPS:
         raise Refusal(Tag.LOG_STEP, f"version 1 of the rules allows {MAX_FIRST_STEPS} steps in an entry")
@@ -139,7 +150,7 @@ def _apply_later_step(
 ) -> State:
     match step:
         case Upgrade():
-            return _upgrade(state, step.rules)
+            return _upgrade(group, state, step)
         case Pay() | End() | Accept() | Preimage():
             return _apply_payment_step(group, state, step)
         case _:
@@ -172,10 +183,13 @@ def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | P
             return paying.with_preimages(state, (step.preimage,))
 
 
-def _upgrade(state: State, rules: int) -> State:
-    if not state.rules + 1 == rules <= RULES:
+def _upgrade(group: Group, state: State, step: Upgrade) -> State:
+    rules = step.rules
+    if state.rules < rules == ISOLATION_RULES:
+        upgrading.check_known(group, step)
+    elif step.verdicts or not state.rules + 1 == rules <= RECOVERY_RULES:
         raise Refusal(Tag.LOG_STEP, f"the log cannot go from version {state.rules} of the rules to {rules}")
-    if rules > PAYMENT_RULES:
+    if state.rules >= PAYMENT_RULES:
         return replace(state, rules=rules)
     channels = (replace(channel, first_payable_id=channel.their_next_htlc_id) for channel in state.channels)
     return _with_room(replace(state, rules=rules, channels=tuple(channels)))

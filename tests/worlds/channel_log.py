@@ -32,6 +32,7 @@ from lightning.log.steps import (
     Fact,
     FactKind,
     Fund,
+    KnownRules,
     NamedSigners,
     Offered,
     Open,
@@ -39,6 +40,7 @@ from lightning.log.steps import (
     Seen,
     Sign,
     Take,
+    Upgrade,
 )
 from lightning.terms import Balances, Basepoints, Htlc, Limits, Side, Terms
 from lightning.values import Refusal, decode, encode
@@ -285,6 +287,13 @@ class World:
 
     def verdicts(self, subject):
         return tuple(sign_verdict(self.group, subject, m.index, m.sign) for m in self.members[: self.group.w])
+
+    def upgrading(self, rules=validator.RULES):
+        """Return the steps of the entry that moves the log to these rules."""
+        if rules < validator.RULES:
+            return tuple(map(Upgrade, range(self.state.rules + 1, rules + 1)))
+        known = (sign_verdict(self.group, KnownRules(rules), m.index, m.sign) for m in self.members)
+        return (Upgrade(rules, tuple(known)),)
 
     def seen(self, kind):
         fact = Fact(self.proposal.channel, kind)

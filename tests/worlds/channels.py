@@ -57,6 +57,7 @@ from lightning.dealing import Book
 from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
 from lightning.log.certificates import check_certified, ends_in
+from lightning.log.validator import RULES
 from lightning.node_key import NodeKey
 from lightning.preimages import make_invoice_lock
 from lightning.publishing import unconfirmed
@@ -161,8 +162,11 @@ class Cluster(Nodes):
 
     faults = None
     answers_pings = True
+    rules = RULES
+    """With 3, members do not say that they know version 4, and the log takes 2 and 3 when it needs them."""
 
-    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY):
+    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY, rules=None):
+        self.rules = rules or self.rules
         self.is_built, self.books, self.node_id = False, Shelf(), node_key.node_id
         self.node_key, self.graph = node_key, Graph()
         self.listening, self.cut_off, self.dark = set(), set(), set()
@@ -190,6 +194,12 @@ class Cluster(Nodes):
             book = self.book_file(serial)[1]
             self.books[book.header.id] = book
         self.wait(lambda: self.hosted().parts.log.is_working)
+        if self.rules == RULES:
+            self.wait(
+                lambda: all(
+                    self.member(name).membership.state.rules == RULES for name in self._running_nodes()
+                )
+            )
 
     def _made(self, t, n):
         return made(t, n)
@@ -245,6 +255,9 @@ class Cluster(Nodes):
         return not ends & self.dark
 
     def perform(self, name, step):
+        if self.rules < RULES and name in self.node_names and (channels := channels_of(self.node(name))):
+            for member in channels.members.values():
+                member.knows_rules = None
         for record in step.store if name == HOST and self.is_built else ():
             self._check_record(read(record))
         faults = [notice for notice in step.notify if notice.code == Trouble.FAULT]

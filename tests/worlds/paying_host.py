@@ -21,7 +21,7 @@ class Payers(Cluster):
         super().__init__(t, n, **more)
         self.accept(push_msat=800_000_000)
         self.ask_news(PayInvoices(()))
-        self.wait(lambda: self.state.rules == PAYMENT_RULES)
+        self.wait(lambda: self.state.rules >= PAYMENT_RULES)
         self.network, self.first = self.peer.network, self.peer.node_id
 
     @property

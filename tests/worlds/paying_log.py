@@ -7,7 +7,8 @@ from worlds.nested import fresh
 from lightning.log import queries
 from lightning.log.certificates import sign_payment_verdict
 from lightning.log.state import Add, Fail, Payment, Settle
-from lightning.log.steps import Accept, Fact, Pay, Seen, Sign, Upgrade
+from lightning.log.steps import Accept, Fact, Pay, Seen, Sign
+from lightning.log.validator import RULES
 from lightning.preimages import hash_of, make_invoice_lock
 from lightning.terms import Htlc
 
@@ -17,11 +18,17 @@ MSAT, FEE_MSAT, EXPIRY = 5_000_000, 10_000, 500
 class Payments:
     """What a host does for payments, on the channel that was opened last or that `use` names."""
 
+    rules = RULES
+
+    def __init__(self, *shape, rules=None, **more):
+        self.rules = rules or self.rules
+        super().__init__(*shape, **more)
+
     def open(self, **changes):
         super().open(**changes)
         if self.state.rules == 1:
             self.preimages = {}
-            self.commit(Upgrade(2))
+            self.commit(*self.upgrading(self.rules))
         return self
 
     @property

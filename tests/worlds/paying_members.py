@@ -20,7 +20,8 @@ from cluster.signer.node.owner_commands import Answer, ClockConfirmed, GrantGive
 from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import Payment, State
-from lightning.log.steps import CertifiedEntry, End, Entry, Pay, Upgrade
+from lightning.log.steps import CertifiedEntry, End, Entry, Pay
+from lightning.log.validator import RULES
 from lightning.node_key import NodeKey
 from policy.budget.bookings import EVER_MS, WALLET
 from taproot import NODE
@@ -60,14 +61,14 @@ class Order(NamedTuple):
 class Payers(channel_members.World):
     """A wallet under the rules that have payments, with the built-in policy or `text`."""
 
-    def __init__(self, t=2, n=3, text=""):
+    def __init__(self, t=2, n=3, text="", rules=RULES):
         super().__init__(t, n)
         self.wallet_id = self.wallet.wallet_id
         for member in self.members:
             self.wake(member)
             if text:
                 self.adopt(member, text)
-        self.commit(Upgrade(2))
+        self.commit(*self.upgrading(rules))
 
     def wake(self, member):
         self.nodes.answer(member.name, ClockConfirmed())

@@ -1,4 +1,4 @@
-"""Decides whether a wallet's log may move to a newer version of the rules. It does so only when a step needs them."""
+"""Decides whether a wallet's log may move to version 2 or 3 of the rules. It does so only when a step needs them."""
 
 from __future__ import annotations
 

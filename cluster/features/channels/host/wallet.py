@@ -22,6 +22,7 @@ from cluster.features.channels.host.jobs import Worker
 from cluster.features.channels.host.log_leader import LogLeader
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.money import Money
+from cluster.features.channels.host.newest_rules import Upgrader
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.notekeeping import Notekeeper
 from cluster.features.channels.host.onions import Onions
@@ -100,6 +101,7 @@ class HostedWallet:
         self._aliases = AliasKeeper(self.parts)
         self.announcements = Announcements(self.parts)
         self._recovery = Recovery(self.parts, self.succession, self._notes)
+        self.upgrader = Upgrader(self.parts, is_changing=successor is not None)
         self.handover = HandoverLeader(self.parts, successor)
 
     @property
@@ -213,6 +215,7 @@ class HostedWallet:
         for worker in self._workers() if awake - self._awake else ():
             worker.hurry()
         self._awake = awake
+        self.upgrader.run()
         for _ in range(_MAX_PASSES):
             self._follow_records()
             has_paid = parts.log.leads and self.money.run(now_ms)

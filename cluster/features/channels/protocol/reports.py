@@ -79,6 +79,10 @@ class Report(Value, frozen=True):
     """The largest coins that can pay for an exit."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
     offer_rule: Annotated[OfferRule | None, SINCE_14] = None
+    knows_rules: Annotated[Verdict | None, SINCE_14] = None
+    """Its statement that it knows the newest rules, while the log has older ones."""
+    coordinators: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=8), SINCE_14] = ()
+    """Meanwhile, each coordinator that has greeted it, and whether that knows them too."""
 
 
 class Replies(Value, frozen=True):

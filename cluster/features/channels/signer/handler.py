@@ -39,6 +39,7 @@ from cluster.signer.node.vault import Vault
 from cluster.signer.peers.heads import HeadHandler
 from lightning.bolt3.tx import Tx
 from lightning.duties import our_commitment
+from lightning.log.validator import RULES
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
 
@@ -170,10 +171,18 @@ class ChannelHandler:
             if member.membership.continuity.tick(turn):
                 # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.
                 turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))
-            self._reports[wallet_id] = member.report(turn)
+            self._reports[wallet_id] = self._with_versions(member, member.report(turn))
             self._report(wallet_id, self._reports[wallet_id], turn)
             self.exchanges[wallet_id].tick(self._reports[wallet_id], turn)
         return self._reports != before
+
+    def _with_versions(self, member: Member, report: Report) -> Report:
+        """Add what the host must know before it moves the log to the newest rules."""
+        if member.membership.state.rules >= RULES:
+            return report
+        greeted = (each.identity for each in self._roster.coordinators if each.identity in self._readers)
+        coordinators = tuple((key, self._is_current(key)) for key in greeted)
+        return replace(report, knows_rules=member.knows_rules, coordinators=coordinators)
 
     def is_heartbeat_due(self) -> bool:
         """Return True once after each freeze or thaw, of which the host must hear before it adds an HTLC."""

@@ -42,7 +42,8 @@ from cluster.signer.node.signing import SigningHandler
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
-from lightning.log.steps import Entry, Fact, FactKind, Verdict
+from lightning.log.steps import Entry, Fact, FactKind, KnownRules, Verdict
+from lightning.log.validator import RULES
 from lightning.values import MAX_CHANNELS, Refusal
 from policy.judging.exit_coins import FEE_COINS
 
@@ -117,6 +118,9 @@ class Member:
         self.follower.listeners.append(self.payments.ends.certified)
         self.chain: SharedChain | None = None
         """The exchange with its fellows about the chain, once the node's process has started it."""
+        self.knows_rules = sign_verdict(
+            membership.group, KnownRules(RULES), membership.index, membership.sign
+        )
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""
