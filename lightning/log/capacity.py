@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from lightning.bolt3.commitment import funder_pays_sats, untrimmed
 from lightning.log.sessions import terms_of
-from lightning.log.state import Channel, State
+from lightning.log.state import Channel, State, Update
 from lightning.log.tags import Tag
 from lightning.log.updates import live_ids, updated
 from lightning.terms import Balances, Limits, Terms
@@ -25,9 +25,14 @@ def is_book_low(channel: Channel) -> bool:
     return (1 << channel.proposal.book.bits) - channel.next_signers.exit_lock.number <= LOW_BOOK_LOCKS
 
 
-def their_next_balances(channel: Channel) -> Balances:
+def their_next_balances(channel: Channel, more: Sequence[Update] = ()) -> Balances:
     """Return the balances of the peer's next commitment before our new updates, by which it judges our adds."""
-    return updated(channel.theirs[-1].balances, ours=(), theirs=channel.taken)
+    return updated(channel.theirs[-1].balances, ours=(), theirs=(*channel.taken, *more))
+
+
+def is_rate_high(channel: Channel, balances: Balances) -> bool:
+    """Return True if the funding peer has set a rate above `commitment_rate`, at which we add no HTLC."""
+    return balances.feerate > channel.proposal.bounds.max_feerate
 
 
 def check_adds(channel: Channel, amounts_msat: Sequence[int]) -> None:
@@ -36,6 +41,10 @@ def check_adds(channel: Channel, amounts_msat: Sequence[int]) -> None:
     limits = terms.theirs.limits
     if is_book_low(channel):
         raise Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
+    if is_rate_high(channel, balances):
+        raise Refusal(
+            Tag.FEE_RANGE, "the peer's fee rate is above commitment_rate, so the channel cannot pay"
+        )
     if len(amounts_msat) > (slots := free_slots(terms, balances, by_us=True)):
         raise Refusal(Tag.HTLC_COUNT, f"the channel can take {slots} more HTLCs of ours")
     if min(amounts_msat) < (least_msat := max(1, limits.htlc_min_msat)):

@@ -13,7 +13,7 @@ from lightning.bolt3.scripts import state_key
 from lightning.book import Lock, Purpose, check_proven
 from lightning.group import Group
 from lightning.keys import revealed_point
-from lightning.log import capacity, updates
+from lightning.log import capacity, fee_rates, updates
 from lightning.log.certificates import vouches
 from lightning.log.opening import check_point, first_balances
 from lightning.log.sessions import our_commitment, our_session, terms_of
@@ -27,16 +27,17 @@ from lightning.values import Refusal
 _NOT_YET_PRESIGNED = bytes(32)
 
 
-def take(group: Group, channel: Channel, step: Take) -> Channel:
+def take(group: Group, channel: Channel, step: Take, rules: int) -> Channel:
     """Return the channel with our next commitment. The one before stays live until its revocation counts."""
-    offered, session = offered_commitment(group, channel, step.offered)
+    offered, session = offered_commitment(group, channel, step.offered, rules)
     check_presigned(session, step.presignature)
     return replace(
         rename(group, channel, step.next_signers),
         ours=(*channel.ours, replace(offered, presignature=step.presignature)),
         acked=(),
         taken=updates.without_replaced_fees((*channel.taken, *step.offered.updates)),
-        their_next_htlc_id=updates.check_theirs(channel, step.offered.updates),
+        their_next_htlc_id=channel.their_next_htlc_id
+        + sum(isinstance(update, Add) for update in step.offered.updates),
         took_last=True,
     )
 
@@ -44,7 +45,7 @@ def take(group: Group, channel: Channel, step: Take) -> Channel:
 # A signer verifies an offer to pre-sign it, and again in its entry.
 @lru_cache(maxsize=8)
 def offered_commitment(
-    group: Group, channel: Channel, offered: Offered
+    group: Group, channel: Channel, offered: Offered, rules: int
 ) -> tuple[OurCommitment, NestedSession]:
     """Return our next commitment, still without its pre-signature, if the peer has signed what we build."""
     number = channel.ours[-1].number + 1 if channel.ours else 0
@@ -52,7 +53,7 @@ def offered_commitment(
     _check_secret_lock(group, channel, offered, number)
     ours = OurCommitment(
         number,
-        _our_next_balances(channel, offered),
+        _our_next_balances(channel, offered, rules),
         offered.secret_lock.lock.data,
         channel.next_signers,
         offered.nonce_sums,
@@ -94,11 +95,11 @@ def count_revocation(group: Group, certificate: Certificate, channel: Channel) -
     return replace(channel, must_close=True) if len(channel.ours) == 2 else channel
 
 
-def sign(channel: Channel, step: Sign) -> Channel:
+def sign(channel: Channel, step: Sign, rules: int) -> Channel:
     """Return the channel with the peer's next commitment, which has our updates and those that we have taken."""
     number = channel.theirs[-1].number + 1 if channel.theirs else 0
     _check_turn(channel, number, len(channel.theirs), is_second=not channel.proposal.we_fund)
-    theirs = TheirCommitment(number, _their_point(channel, step), _their_next_balances(channel, step))
+    theirs = TheirCommitment(number, _their_point(channel, step), _their_next_balances(channel, step, rules))
     return replace(
         channel,
         theirs=(*channel.theirs, theirs),
@@ -177,13 +178,13 @@ def _first(channel: Channel, *, has_updates: bool) -> Balances:
     return first_balances(channel.proposal)
 
 
-def _our_next_balances(channel: Channel, offered: Offered) -> Balances:
+def _our_next_balances(channel: Channel, offered: Offered, rules: int) -> Balances:
     if not channel.ours:
         return _first(channel, has_updates=bool(offered.updates))
     terms, before = terms_of(channel), channel.ours[-1].balances
-    has_adds = updates.check_theirs(channel, offered.updates) > channel.their_next_htlc_id
+    next_id = updates.check_theirs(channel, offered.updates, fee_rates.most_taken(channel, rules))
     balances = updates.updated(before, ours=channel.acked, theirs=offered.updates)
-    if has_adds:
+    if next_id > channel.their_next_htlc_id:
         updates.check_incoming(terms.ours.limits, balances)
         # The peer may have sent its adds before it saw ours, whose fee may therefore come out of its reserve.
         removals = [update for update in channel.acked if not isinstance(update, Add)]
@@ -192,17 +193,19 @@ def _our_next_balances(channel: Channel, offered: Offered) -> Balances:
     return balances
 
 
-def _their_next_balances(channel: Channel, step: Sign) -> Balances:
+def _their_next_balances(channel: Channel, step: Sign, rules: int) -> Balances:
     if not channel.theirs:
         return _first(channel, has_updates=bool(step.updates))
     if not step.updates and not channel.taken:
         raise Refusal(Tag.COMMITMENT, "the peer's commitment would have no new update")
-    updates.check_ours(channel, step.updates)
+    updates.check_ours(channel, step.updates, rules)
+    fee_rates.check_ours(channel, step.updates)
     if amounts_msat := [update.htlc.msat for update in step.updates if isinstance(update, Add)]:
         capacity.check_adds(channel, amounts_msat)
     terms = terms_of(channel)
     balances = updates.updated(channel.theirs[-1].balances, ours=step.updates, theirs=channel.taken)
     updates.check_fee_paid(terms, balances, terms.theirs.limits.dust_sats)
+    fee_rates.check_cap(channel, balances)
     return balances
 
 

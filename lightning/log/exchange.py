@@ -15,7 +15,10 @@ from lightning.values import Refusal
 
 def take(group: Group, state: State, channel: Channel, step: Take) -> State:
     """Return the state with our next commitment. An HTLC that the peer settles in it counts as sent at once."""
-    state, updates = state.with_channel(commitments.take(group, channel, step)), step.offered.updates
+    state, updates = (
+        state.with_channel(commitments.take(group, channel, step, state.rules)),
+        step.offered.updates,
+    )
     if any(isinstance(update, Add) for update in updates):
         sizes.check_incoming_room(state)
     if settled := {update.id: update.preimage or b"" for update in updates if isinstance(update, Settle)}:
@@ -25,7 +28,7 @@ def take(group: Group, state: State, channel: Channel, step: Take) -> State:
 
 def sign(state: State, channel: Channel, step: Sign) -> State:
     """Return the state with the peer's next commitment. Each HTLC that we add in it becomes a part of a payment."""
-    signed = commitments.sign(channel, step)
+    signed = commitments.sign(channel, step, state.rules)
     receiving.check_removals(state, channel.id, step.updates)
     if state.rules >= PAYMENT_RULES:
         signed = replace(signed, signed_at=state.height)

@@ -58,7 +58,7 @@ def check_proposal(group: Group, state: State, proposal: Proposal) -> None:
     if proposal.limits.max_htlcs > MAX_HTLCS:
         reason = f"we take at most {MAX_HTLCS} HTLCs at once, not {proposal.limits.max_htlcs}"
         raise Refusal(Tag.TERMS, reason)
-    check_feerate(proposal.feerate, proposal.bounds)
+    check_feerate(proposal.feerate, proposal.bounds.max_feerate)
     check_first_balances(proposal)
 
 

@@ -66,9 +66,11 @@ def is_usable(channel: Channel) -> bool:
 
 def spendable_msat(channel: Channel) -> int:
     """Return the largest HTLC that we can add, once the channel has a free slot and may be signed."""
-    if not is_usable(channel):
+    if not is_usable(channel) or capacity.is_rate_high(
+        channel, balances := capacity.their_next_balances(channel)
+    ):
         return 0
-    return capacity.largest_htlc_msat(terms_of(channel), capacity.their_next_balances(channel), by_us=True)
+    return capacity.largest_htlc_msat(terms_of(channel), balances, by_us=True)
 
 
 def receivable_msat(channel: Channel) -> int:

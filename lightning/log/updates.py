@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from lightning.bolt3.commitment import funder_pays_sats, untrimmed
-from lightning.log.state import Add, Bounds, Channel, Fail, SetFee, Settle, Update
+from lightning.log.state import ISOLATION_RULES, Add, Channel, Fail, SetFee, Settle, Update
 from lightning.log.tags import Tag
 from lightning.preimages import hash_of
 from lightning.terms import Balances, Htlc, Limits, Terms
@@ -43,7 +43,7 @@ def without_replaced_fees(updates: Sequence[Update]) -> tuple[Update, ...]:
     return (*(update for update in updates if not isinstance(update, SetFee)), *fees[-1:])
 
 
-def check_theirs(channel: Channel, updates: Iterable[Update]) -> int:
+def check_theirs(channel: Channel, updates: Iterable[Update], most_feerate: int) -> int:
     """Check each update of the peer by itself, and return the id of its next HTLC."""
     next_id = channel.their_next_htlc_id
     offered = {htlc.id: htlc for ours in channel.ours[-1:] for htlc in ours.balances.htlcs if htlc.is_ours}
@@ -55,7 +55,7 @@ def check_theirs(channel: Channel, updates: Iterable[Update]) -> int:
             case SetFee(feerate=feerate):
                 if channel.proposal.we_fund:
                     raise Refusal(Tag.FEE_RANGE, "the peer set the fee rate of a channel that we fund")
-                check_feerate(feerate, channel.proposal.bounds)
+                check_feerate(feerate, most_feerate)
             case Fail() | Settle():
                 if (htlc := offered.pop(update.id, None)) is None:
                     reason = f"the peer removed HTLC {update.id}, which is none of ours in our commitment"
@@ -71,16 +71,16 @@ def check_preimage(htlc: Htlc, preimage: bytes | None) -> None:
         raise Refusal(Tag.SETTLED_PREIMAGE, f"the peer settled HTLC {htlc.id} without its preimage")
 
 
-def check_ours(channel: Channel, updates: Iterable[Update]) -> None:
-    """Raise Refusal unless each of our updates adds our next HTLC, or removes an irrevocable one of the peer."""
+def check_ours(channel: Channel, updates: Iterable[Update], rules: int) -> None:
+    """Raise Refusal unless our updates add only our next HTLCs, and remove only irrevocable ones of the peer."""
     next_id, open_ids = channel.our_next_htlc_id, {htlc.id for htlc in irrevocable_incoming(channel)}
     for update in updates:
         match update:
             case Add():
                 _check_our_add(update, next_id)
                 next_id += 1
-            case SetFee():
-                raise Refusal(Tag.FEE_RANGE, "this release never changes a channel's fee rate")
+            case SetFee() if rules < ISOLATION_RULES:
+                raise Refusal(Tag.FEE_RANGE, f"version {rules} of the rules never changes our fee rate")
             case Fail() | Settle():
                 if update.id not in open_ids:
                     reason = f"HTLC {update.id} is not irrevocable, or is already removed"
@@ -109,11 +109,11 @@ def irrevocable_incoming(channel: Channel) -> tuple[Htlc, ...]:
     return tuple(htlcs)
 
 
-def check_feerate(feerate: int, bounds: Bounds) -> None:
-    """Raise Refusal for a rate that is not relayed, or that would burn the funder's balance."""
-    if not MIN_FEERATE <= feerate <= bounds.max_feerate:
+def check_feerate(feerate: int, most: int) -> None:
+    """Raise Refusal for a rate that is not relayed, or that is above `most`."""
+    if not MIN_FEERATE <= feerate <= most:
         reason = f"the commitment's fee rate is {feerate:,} sat/kw"
-        raise Refusal(Tag.FEE_RANGE, f"{reason}, and the range is {MIN_FEERATE} to {bounds.max_feerate:,}")
+        raise Refusal(Tag.FEE_RANGE, f"{reason}, and the range is {MIN_FEERATE} to {most:,}")
 
 
 def check_incoming(limits: Limits, balances: Balances) -> None:

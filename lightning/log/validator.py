@@ -111,7 +111,9 @@ def apply_steps(group: Group, state: State, steps: Iterable[Step]) -> State:
 
 def check_offered(group: Group, state: State, offered: Offered) -> NestedSession:
     """Return the session that pre-signs the commitment, if a `take` of it could be the next step after `state`."""
-    return commitments.offered_commitment(group, known_channel(state, offered.channel), offered)[1]
+    return commitments.offered_commitment(group, known_channel(state, offered.channel), offered, state.rules)[
+        1
+    ]
 
 
 def known_channel(state: State, channel_id: bytes) -> Channel:

@@ -259,7 +259,7 @@ def test_a_channel_takes_no_commitment_without_an_exit_lock_for_the_next(world):
         )
 
     assert [queries.is_book_low(at(lock)) for lock in (255, 256)] == [False, True]
-    assert tag_of(commitments.offered_commitment, world.group, at(511), offered) == Tag.BOOK_USED_UP
+    assert tag_of(commitments.offered_commitment, world.group, at(511), offered, 1) == Tag.BOOK_USED_UP
     assert tag_of(signers.rename, world.group, at(511), world.named(511)) == Tag.BOOK_USED_UP
     assert tag_of(signers.rename, world.group, at(510), world.named(511)) is None
 

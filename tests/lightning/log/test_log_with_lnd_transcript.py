@@ -127,13 +127,16 @@ def test_an_htlc_of_lnd_is_taken_and_failed(world, monkeypatch):
                 )
             case wire.CommitmentSigned(psig_with_nonce=signed) if by_us:
                 assert queries.is_sign_due(channel)
-                channel = commitments.sign(channel, Sign(channel.id, queries.fails_due(channel)))
+                channel = commitments.sign(channel, Sign(channel.id, queries.fails_due(channel)), 1)
                 built = sessions.their_commitment(channel, channel.theirs[-1].number)
                 assert is_signed(built.digest, signed, position, by_us=True)
             case wire.CommitmentSigned(psig_with_nonce=signed, htlc_signatures=signatures):
                 offered = Offered(channel.id, updates, secret_lock(position), *signed, bytes(66), signatures)
                 named = world.named(channel.next_signers.exit_lock.number + 1)
-                channel, updates = commitments.take(world.group, channel, Take(offered, bytes(32), named)), ()
+                channel, updates = (
+                    commitments.take(world.group, channel, Take(offered, bytes(32), named), 1),
+                    (),
+                )
             case wire.RevokeAndAck() if by_us:
                 channel = commitments.count_revocation(world.group, world.certificate, channel)
             case wire.RevokeAndAck():
