@@ -6,6 +6,9 @@ from lightning.log.state import Channel, OurCommitment, State
 from lightning.log.steps import Ack, Certificate, Entry
 from lightning.values import U63, Bytes32, Value
 
+Nonces = tuple[tuple[Bytes32, U63], ...]
+"""Pairs of a channel's id and the number of an exit lock."""
+
 
 class Acknowledged(Value, frozen=True, tag="acknowledged"):
     """The member acknowledged `entry`, which leads to `state`.
@@ -16,14 +19,15 @@ class Acknowledged(Value, frozen=True, tag="acknowledged"):
     entry: Entry
     state: State
     ack: Ack
-    nonces: tuple[tuple[Bytes32, U63], ...] = ()
+    nonces: Nonces = ()
 
 
 class Certified(Value, frozen=True, tag="certified"):
-    """The member's newest certified state."""
+    """The member's newest certified state. Where it replaces all earlier records, it repeats their `nonces`."""
 
     state: State
     certificate: Certificate
+    nonces: Nonces = ()
 
 
 class LockOpened(Value, frozen=True, tag="opened"):

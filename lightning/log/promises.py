@@ -15,13 +15,14 @@ from lightning.book import Lock
 from lightning.group import Group
 from lightning.log import commitments, handover, returning, validator
 from lightning.log.certificates import Signer, check_certified, sign_ack, state_hash
-from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
+from lightning.log.deltas import changed
+from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened, Nonces
 from lightning.log.mutual import CloseSession, Offer, close_session
 from lightning.log.state import Channel, OurCommitment, State
 from lightning.log.steps import Certificate, Entry, Offered, Retirement, Step
 from lightning.log.tags import Tag
 from lightning.log.validator import known_channel
-from lightning.values import U63, Bytes32, Refusal, Value
+from lightning.values import Bytes32, Refusal, Value
 
 BEHIND = "log-behind"
 """The tag of a refusal that `catch_up` cures."""
@@ -35,7 +36,7 @@ class Promises(Value, frozen=True):
     last: Acknowledged | None = None
     opened: tuple[LockOpened, ...] = ()
     closing: tuple[Bytes32, ...] = ()
-    nonces: tuple[tuple[Bytes32, U63], ...] = ()
+    nonces: Nonces = ()
     """For each channel, the last exit lock for which the member made a nonce."""
 
     @property
@@ -43,13 +44,23 @@ class Promises(Value, frozen=True):
         """The acknowledged entry on top of the certified state. At one height, the certified entry wins."""
         return self.last if self.last and self.last.entry.height > self.state.height else None
 
+    @property
+    def newest(self) -> State:
+        """The state after the newest entry that the member has acknowledged or seen certified."""
+        return self.state if (pending := self.pending) is None else pending.state
+
     def after(self, event: Event) -> Promises:
         """Return the promises after a new or replayed event."""
         match event:
             case Acknowledged():
-                return replace(self, last=event, nonces=tuple(dict(self.nonces + event.nonces).items()))
-            case Certified():
-                return replace(self, state=event.state, certificate=event.certificate)._of_known_channels()
+                return replace(self, last=event, nonces=self._with_nonces(event.nonces))
+            case Certified(state=state, certificate=certificate):
+                held = replace(
+                    self, state=state, certificate=certificate, nonces=self._with_nonces(event.nonces)
+                )
+                is_same = state.used_ids is self.newest.used_ids is self.state.used_ids
+                is_same = is_same and len(state.channels) == len(self.state.channels)
+                return held if is_same else held._of_known_channels()
             case LockOpened():
                 return self if event in self.opened else replace(self, opened=(*self.opened, event))
             case CloseSigned(channel=channel_id):
@@ -64,6 +75,9 @@ class Promises(Value, frozen=True):
         """Return the number of the current exit lock. Nonces for a close must be wiped when it changes."""
         channel = self.current(channel_id)
         return lock_number(channel.ours[-1]) if channel and channel.ours else None
+
+    def _with_nonces(self, made: Nonces) -> Nonces:
+        return tuple(dict(self.nonces + made).items()) if made else self.nonces
 
     def _of_known_channels(self) -> Promises:
         """Forget the channels that have left the log. Their ids cannot come back."""
@@ -129,7 +143,7 @@ def acknowledge(
     beneath, promised = promises.state, listed(promises)
     unvouched = [
         channel.id
-        for channel in beneath.channels
+        for channel in (beneath.channels if is_lost or promised or beneath.returns else ())
         if is_lost or channel.id in promised or returning.is_in_doubt(group, beneath, member, channel)
     ]
     ack = sign_ack(group, entry, state, member, head, unvouched, sign)
@@ -147,7 +161,7 @@ def listed(promises: Promises) -> tuple[bytes, ...]:
     """Return the channels for whose revocations the member cannot vouch in the entry after its certified state."""
     return tuple(
         channel.id
-        for channel in promises.state.channels
+        for channel in (promises.state.channels if promises.opened or promises.closing else ())
         if has_signed_close(promises, channel) or has_opened(promises, channel)
     )
 
@@ -178,7 +192,7 @@ def has_signed_close(promises: Promises, channel: Channel) -> bool:
 
 def _new_exit_nonces(promises: Promises, state: State, member: int) -> tuple[tuple[bytes, int], ...]:
     made, due = dict(promises.nonces), []
-    for channel in state.channels:
+    for channel in changed(promises.state.channels, state.channels):
         before, named = promises.state.channel(channel.id), channel.next_signers
         is_named_now = before is None or before.next_signers != named
         if is_named_now and member in named.ids and named.exit_lock.number > made.get(channel.id, -1):

@@ -1,14 +1,21 @@
 """Converts a member's events to records and back. Only machines with a channel wallet load this.
 
 Under version 1 of the log's rules the records are those of release 10. A wallet that pays stores several entries for
-each payment, so it compresses them, and does not repeat the state of an entry when that is certified.
+each payment, so it compresses them, and does not repeat the state of an entry when that is certified. From
+version 4 on, `channel_events` writes the entries and states.
 """
 
 from __future__ import annotations
 
 import zlib
 
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
+from cluster.protocol.records.channel_pieces import inflated
+from cluster.protocol.records.channels import (
+    ChannelEntryRecord,
+    ChannelOpenedRecord,
+    ChannelRecord,
+    ChannelStateRecord,
+)
 from cluster.protocol.records.log import Body
 from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
 from lightning.log.openings import SignedOpenings
@@ -22,8 +29,6 @@ _COMPRESSED = b"\xc1z"
 
 _SHORT = b"\xc1c"
 """The start of a payload that holds only the certificate of the member's last acknowledged state."""
-
-_MAX_EVENT_BYTES = 2**20
 
 
 class ExitApproved(Value, frozen=True, tag="exit-approved"):
@@ -48,7 +53,7 @@ class _Promise(Value, frozen=True):
 Stored = Event | ExitApproved | PreimageOpened | RevocationProof
 
 
-def record_of(event: Stored, at_ms: int, last: Acknowledged | None = None) -> Body:
+def record_of(event: Stored, at_ms: int, last: Acknowledged | None = None) -> ChannelRecord:
     """Return the record that stores one of a member's events. `last` is its last stored acknowledgement."""
     if isinstance(event, Acknowledged):
         return ChannelEntryRecord(at_ms, _packed(event))
@@ -93,10 +98,4 @@ def _packed(event: Acknowledged | Certified) -> bytes:
 
 
 def _unpacked(payload: bytes) -> bytes:
-    if not payload.startswith(_COMPRESSED):
-        return payload
-    try:
-        # The audit reads the records of other machines, so the output is bounded.
-        return zlib.decompressobj().decompress(payload.removeprefix(_COMPRESSED), _MAX_EVENT_BYTES)
-    except zlib.error as fault:
-        raise ValueError(f"malformed compressed record: {fault}") from None
+    return inflated(payload.removeprefix(_COMPRESSED)) if payload.startswith(_COMPRESSED) else payload

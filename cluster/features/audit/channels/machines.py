@@ -12,8 +12,8 @@ from cluster.features.audit.channels.exits import Exits
 from cluster.features.audit.channels.log import ChannelLog, Hashes, Place
 from cluster.features.audit.channels.promises import Promised
 from cluster.features.audit.record_logs import RecordLog
-from cluster.features.channels.host.records import Proposed, Reached, Stored
-from cluster.protocol.records.channel_payloads import event_in
+from cluster.features.channels.host.records import Proposed, Reached, StatePiece, StateRecords, Stored
+from cluster.protocol.records.channel_events import EventRecords
 from cluster.protocol.records.channels import ChannelHostRecord, ChannelsBack, ChannelsUnproven
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.heads import QuarantineRecord
@@ -61,16 +61,16 @@ class CoordinatorReplay(Replay):
 
     def __init__(self, chain: RecordLog, log: ChannelLog, exits: Exits) -> None:
         super().__init__(chain, log, exits)
-        self._state = State()
+        self._state, self._records = State(), StateRecords()
 
     def read(self, body: Body, place: Place) -> Iterator[str]:
         """Take the wallet's next record. Raise ValueError if it is malformed."""
         match decode(body.payload, Stored).item if isinstance(body, ChannelHostRecord) else None:
             case Proposed(entry=entry):
                 yield from self._entry(self._state, entry, place)
-            case Reached(state=state, certificate=certificate):
-                self._state = state
-                yield from self._certified(state, certificate, place)
+            case Reached() | StatePiece() as item if reached := self._records.read(item):
+                self._state = reached.state
+                yield from self._certified(reached.state, reached.certificate, place)
             case _:
                 pass
 
@@ -81,6 +81,7 @@ class MemberReplay(Replay):
     def __init__(self, chain: RecordLog, log: ChannelLog, exits: Exits) -> None:
         super().__init__(chain, log, exits)
         self.acknowledged: set[tuple[int, Hashes]] = set()
+        self._records = EventRecords()
         self.promised = Promised(chain.identity, log.group)
         self.has_lost_records = any(
             isinstance(entry.body, RecoveredRecord | QuarantineRecord | ChannelsUnproven)
@@ -94,7 +95,7 @@ class MemberReplay(Replay):
             yield from promised.come_back()
         if isinstance(body, ChannelsUnproven):
             promised.lose_records()
-        if (event := event_in(body, promised.last)) is None:
+        if (event := self._records.read(body)) is None:
             return
         yield from promised.broken_by(event)
         match event:

@@ -80,7 +80,7 @@ class Promised:
                 self.last = event
                 self._nonces.update(event.nonces)
             case Certified():
-                self.state = event.state
+                self.state, self._nonces = event.state, dict(event.nonces) | self._nonces
                 if event.state.retiring is not None:
                     unvouched = {it.id for it in event.state.channels if self._bar_to_vouching(it)}
                     self.unvouched.setdefault(event.state.handed_at, unvouched)

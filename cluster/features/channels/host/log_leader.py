@@ -10,7 +10,7 @@ from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.next_entry import NextEntry
-from cluster.features.channels.host.records import HostRecords, Proposed, Reached, store
+from cluster.features.channels.host.records import HostRecords, Proposed, Reached, StatePiece, store
 from cluster.features.channels.host.rounds import RESEND_MS, Answers, Rounds
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Acked, AskLog, Certified, Log, Propose
@@ -57,7 +57,7 @@ class LogLeader:
         self.worker = Worker(self._choose)
         self._queued: list[_Wish] = []
         self._flying: list[_Wish] = []
-        self._is_read = self._was_behind = self._is_current = False
+        self._is_read = self._is_checked = self._was_behind = self._is_current = False
         self._read_at_ms = -READ_EVERY_MS
         self._reached_at_ms = 0
         self.fill: Callable[[NextEntry], None] = lambda entry: None
@@ -174,9 +174,11 @@ class LogLeader:
     def _choose(self) -> Action | None:
         records, now_ms = self._records, self._context.now_ms
         ahead = sum(report.height > records.state.height for report in self._members.reports().values())
-        if ahead > (self._group.f if self.leads else 0) and now_ms - self._read_at_ms >= READ_EVERY_MS:
+        self._is_checked = self._is_checked or not self._is_damaged()
+        is_behind = ahead > (self._group.f if self.leads else 0) or not self._is_checked
+        if is_behind and now_ms - self._read_at_ms >= READ_EVERY_MS:
             return self._read
-        if not self.leads or not self._members.can_certify():
+        if not self.leads or not self._is_checked or not self._members.can_certify():
             return None
         if records.state.epoch != self._group.epoch:
             return None
@@ -222,10 +224,20 @@ class LogLeader:
         # A hostile member could hide vouches in a certificate. Ours stays if it is already in an entry.
         is_better = theirs is not None and (ours is None or self._rank(theirs) > self._rank(ours))
         is_newer = log.state.height > self._records.state.height
+        if log.state.height >= self._records.state.height and self._is_damaged():
+            is_newer, self._records.states.has_base = True, False
         if theirs is not None and (is_newer or (is_better and self._records.pending is None)):
             self._was_behind |= is_newer
             self._reach(log.state, theirs)
         return True
+
+    def _is_damaged(self) -> bool:
+        """Return True if the state that a start has rebuilt is not the one that its certificate names."""
+        try:
+            check_certified(self._group, self._records.state, self._records.certificate)
+        except Refusal:
+            return True
+        return False
 
     def _rank(self, certificate: Certificate) -> tuple[int, int]:
         channels, w = self._records.state.channels, self._group.w
@@ -320,7 +332,8 @@ class LogLeader:
     def _reach(self, state: State, certificate: Certificate) -> None:
         """Store a certified state, and tell those who wait for the entry in flight what became of it."""
         entry, before = self._records.pending, self._records.state
-        self._store(Reached(state, certificate))
+        for item in self._records.states.write(Reached(state, certificate)):
+            self._store(item)
         self._reached_at_ms, self._is_woken = self._context.now_ms, True
         is_ours = entry is not None and certificate.entry_hash == entry_hash(self._group, entry)
         if entry is not None and self._records.pending is None:
@@ -331,5 +344,5 @@ class LogLeader:
         if self.leads and state.height > before.height:
             self.on_reached(before, CertifiedEntry(entry, certificate) if entry and is_ours else None)
 
-    def _store(self, item: Proposed | Reached) -> None:
+    def _store(self, item: Proposed | Reached | StatePiece) -> None:
         store(self._context.turn, self._group.wallet_id, item)

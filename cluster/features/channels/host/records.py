@@ -6,8 +6,10 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.types import SignedMessage
+from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
 from cluster.protocol.records.channels import ChannelHostRecord
-from lightning.log.state import PAYMENT_RULES, Proposal, State
+from lightning.log.deltas import Difference, completed, difference, is_whole_due
+from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Proposal, State
 from lightning.log.steps import Certificate, Entry, Upgrade
 from lightning.revocation import RevocationProof
 from lightning.values import Value, decode, encode
@@ -24,6 +26,17 @@ class Reached(Value, frozen=True, tag="reached"):
     """The newest certified state."""
 
     state: State
+    certificate: Certificate
+
+
+class StatePiece(Value, frozen=True, tag="state-piece"):
+    """From version 4 of the rules on, a piece of the newest certified state, or of its difference from the last."""
+
+    data: bytes
+
+
+class _Changed(Value, frozen=True):
+    state: Difference
     certificate: Certificate
 
 
@@ -95,14 +108,56 @@ class PeerAhead(Value, frozen=True):
 class Stored(Value, frozen=True):
     """The payload of a `ChannelHostRecord`."""
 
-    item: Proposed | Reached | Note
+    item: Proposed | Reached | StatePiece | Note
 
 
-def store(turn: Turn, wallet_id: bytes, item: Proposed | Reached | Note) -> None:
+def store(turn: Turn, wallet_id: bytes, item: Proposed | Reached | StatePiece | Note) -> None:
     """Store an item. The coordinator hands the record to `HostRecords.apply` at once."""
     payload = encode(Stored(item))
     decode(payload, Stored)  # a record with a field out of bounds would stop every later start
     turn.store(ChannelHostRecord(turn.now.wall_ms, payload), wallet_id)
+
+
+class StateRecords:
+    """Writes and reads the certified states. `read` must get every such item in order, also the new ones."""
+
+    def __init__(self) -> None:
+        self._state, self._joiner = State(), Joiner()
+        self._written: Reached | None = None
+        self.has_base = False
+        """False if the next state must be stored whole."""
+
+    def write(self, reached: Reached) -> list[Reached | StatePiece]:
+        """Return the items that store the next state, for one commit."""
+        state = reached.state
+        if state.rules < ISOLATION_RULES:
+            return [reached]
+        is_whole = not self.has_base or is_whole_due(self._state, state)
+        value = reached if is_whole else _Changed(difference(self._state, state), reached.certificate)
+        decode(encode(value), type(value))  # no later start could read a field that is out of bounds
+        self._written = reached  # so that its channels stay the same objects
+        form = Form.WHOLE if is_whole else Form.DIFFERENCE
+        return list(map(StatePiece, cut(form, state.height, value, level=int(is_whole))))
+
+    def read(self, item: Reached | StatePiece) -> Reached | None:
+        """Return the state that an item completes, or None. Raise ValueError if it is malformed or lacks its base."""
+        reached = item if isinstance(item, Reached) else self._joined(item)
+        if reached is not None:
+            self._state, self._written = reached.state, None
+            self.has_base = isinstance(item, StatePiece)
+        return reached
+
+    def _joined(self, item: StatePiece) -> Reached | None:
+        if (piece := piece_in(item.data)) is None:
+            raise ValueError("malformed piece of a state")
+        if self._written is not None:
+            return self._written if piece.number + 1 == piece.total else None
+        if (data := self._joiner.add(piece)) is None:
+            return None
+        if piece.form is Form.WHOLE:
+            return decode(data, Reached)
+        partial = decode(data, _Changed)
+        return Reached(completed(self._state, partial.state), partial.certificate)
 
 
 class HostRecords:
@@ -113,7 +168,12 @@ class HostRecords:
         self.certificate: Certificate | None = None
         self.pending: Entry | None = None
         self.notes: dict[bytes, Note] = {}
+        self.states = StateRecords()
         self._payloads: dict[bytes | str, bytes] = {}
+        self._has_gap = False
+        self._joining: set[int] = set()
+        self._run: set[int] = set()
+        """The hashes of the payloads that hold the states from the last whole one on."""
 
     @property
     def coming_rules(self) -> int:
@@ -130,19 +190,35 @@ class HostRecords:
         """Take a new or replayed record's payload."""
         match decode(payload, Stored).item:
             case Proposed(entry=entry):
-                self.pending, self._payloads["entry"] = entry, payload
-            case Reached(state=state, certificate=certificate):
-                self.state, self.certificate, self._payloads["state"] = state, certificate, payload
-                if self.pending is not None and self.pending.height <= state.height:
-                    self.pending = None
-                    del self._payloads["entry"]
+                if not self._has_gap or entry.height == self.state.height + 1:
+                    self.pending, self._payloads["entry"] = entry, payload
+            case Reached() | StatePiece() as item:
+                self._take_state(item, payload)
             case Note() as note:
                 self.notes[note.channel], self._payloads[note.channel] = note, payload
                 self._forget_oldest()
 
+    def _take_state(self, item: Reached | StatePiece, payload: bytes) -> None:
+        piece = piece_in(item.data) if isinstance(item, StatePiece) else None
+        self._joining = {hash(payload), *(self._joining if piece and piece.number else ())}
+        try:
+            reached = self.states.read(item)
+        except ValueError:  # the host is then behind its members, as after a restore
+            self._has_gap, self.states.has_base = True, False
+            return
+        if reached is None:
+            return
+        if piece is None or piece.form is Form.WHOLE:
+            self._run = set()
+        self._run |= self._joining
+        self.state, self.certificate = reached.state, reached.certificate
+        if self.pending is not None and self.pending.height <= self.state.height:
+            self.pending = None
+            del self._payloads["entry"]
+
     def needs(self, payload: bytes) -> bool:
         """Return False for a record that a newer one has replaced, so that a snapshot can archive it."""
-        return payload in self._payloads.values()
+        return hash(payload) in self._run or payload in self._payloads.values()
 
     def _forget_oldest(self) -> None:
         """Keep the list bounded. Channels that never had a funding coin go first."""

@@ -96,14 +96,18 @@ class Continuity:
             self.is_confirmed = has_anchor and (heads.is_anchored or self._is_new)
             if self.is_confirmed or not has_anchor:
                 return self.is_confirmed
-        if not self._is_marked:
-            # This commit rewrites the anchor, which the next start would take for a proof.
-            turn.store(ChannelsUnproven(turn.now.wall_ms), self._charter.wallet_id)
-            text = f"{_LOST}; {self._way_back()}"
-            turn.notify(Notice(self._charter.wallet_id, self._charter.name, text, RECORDS_LOST))
+        # This commit rewrites the anchor, which the next start would take for a proof.
+        self.lose(turn)
         if has_anchor and self.asking is None:
             self._asking = heads.lineage, turn.random()
         return False
+
+    def lose(self, turn: Turn) -> None:
+        """Store that the member may have lost records, and tell its owner, unless that is stored."""
+        if not self._is_marked:
+            turn.store(ChannelsUnproven(turn.now.wall_ms), self._charter.wallet_id)
+            text = f"{_LOST}; {self._way_back()}"
+            turn.notify(Notice(self._charter.wallet_id, self._charter.name, text, RECORDS_LOST))
 
     def come_back(self, turn: Turn) -> None:
         """Store that the member's certified state has its `back` step with the nonce of `asking`."""

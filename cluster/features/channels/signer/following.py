@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from cluster.features.channels.protocol.orders import (
     NOT_READY,
@@ -22,7 +23,8 @@ from cluster.protocol.machine.turn import Turn
 from lightning.group import Group
 from lightning.log import events, promises
 from lightning.log.certificates import certificate_of, check_certificate, entry_hash
-from lightning.log.state import PAYMENT_RULES, Stage, State
+from lightning.log.deltas import changed
+from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Stage, State
 from lightning.log.steps import Ack, Entry, Take
 from lightning.values import Refusal, encode
 
@@ -30,7 +32,7 @@ OPENED, CLOSED = "channel-opened", "channel-closed"
 """The codes of the owner's notices."""
 
 BURST_BYTES, BYTES_PER_S = 32 * 2**20, 1_024
-"""How much a host can make a member acknowledge at once, and in the long run. No record is ever deleted."""
+"""How much a host can make a member acknowledge at once, and in the long run."""
 
 ENTRIES_PER_TAKE, MAX_FREE_ENTRIES = 4, 64
 """In a wallet that pays, each `take` frees entries from that allowance. It uses up a lock, so books bound them."""
@@ -62,9 +64,9 @@ class Follower:
     def catch_up(self, order: CatchUp, turn: Turn) -> Done:
         """Take a newer certified state. A member that lost records does so too, since its claims need one."""
         membership = self._membership
-        self._keep(
-            promises.catch_up(membership.group, membership.promises, order.state, order.certificate), turn
-        )
+        replaces = membership.is_damaged and order.state.height == membership.state.height
+        held = promises.Promises() if replaces and order.state != membership.state else membership.promises
+        self._keep(promises.catch_up(membership.group, held, order.state, order.certificate), turn)
         return Done()
 
     def certified(self, order: Certified, turn: Turn) -> Done:
@@ -81,6 +83,8 @@ class Follower:
         is_lost = self._goes_last(order)
         if not is_lost:
             membership.check_ready()
+        elif membership.is_damaged:
+            raise Refusal(promises.BEHIND, f"this member lacks the state at height {membership.state.height}")
         new, acknowledged = promises.acknowledge(
             membership.group,
             membership.promises,
@@ -96,7 +100,6 @@ class Follower:
             for certified in new[:-1]:
                 self._keep(certified, turn)
             self._check(order.entry, turn.now)
-            self._charge(acknowledged, turn.now.monotonic_ms)
             self._keep(acknowledged, turn)
             self._make_exit_nonces(acknowledged, turn)
         return Acked(acknowledged.ack)
@@ -109,13 +112,21 @@ class Follower:
         fault = membership.fault()
         return fault is not None and fault.tag == RECORDS_LOST
 
-    def _charge(self, acknowledged: events.Acknowledged, now_ms: int) -> None:
+    def _charge(self, event: events.Event, now_ms: int, size: int) -> None:
+        """Charge the bytes of an event's records. A certified state is never refused, since claims need it."""
+        if isinstance(event, events.Acknowledged):
+            self._charge_entry(event, now_ms, size)
+        elif not self._free_entries and self._membership.state.rules >= ISOLATION_RULES:
+            self._paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
+
+    def _charge_entry(self, acknowledged: events.Acknowledged, now_ms: int, size: int) -> None:
         takes = sum(isinstance(step, Take) for step in acknowledged.entry.steps)
         free = min(self._free_entries + ENTRIES_PER_TAKE * takes, MAX_FREE_ENTRIES)
         if free and acknowledged.state.rules >= PAYMENT_RULES:
             self._free_entries = free - 1
             return
-        size = len(encode(acknowledged))
+        if acknowledged.state.rules < ISOLATION_RULES:
+            size = len(encode(acknowledged))
         paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
         if (wait_s := (paid_until_ms - now_ms) // 1_000 - BURST_BYTES // BYTES_PER_S) > 0:
             raise Refusal(
@@ -124,8 +135,7 @@ class Follower:
         self._paid_until_ms = paid_until_ms
 
     def _make_exit_nonces(self, acknowledged: events.Acknowledged, turn: Turn) -> None:
-        due = dict(acknowledged.nonces)
-        for channel in (channel for channel in acknowledged.state.channels if channel.id in due):
+        for channel in filter(None, (acknowledged.state.channel(key) for key, _ in acknowledged.nonces)):
             index, named = channel.proposal.index, channel.next_signers
             self._secrets.make_exit_nonce(self._membership.group, channel.id, index, named, turn.random())
 
@@ -133,9 +143,9 @@ class Follower:
         if event is None:
             return
         membership, before = self._membership, self._membership.promises
-        channel_ids = [channel.id for channel in membership.channels]
-        membership.store(event, turn)
-        for channel_id in channel_ids:
+        membership.store(event, turn, partial(self._charge, event, turn.now.monotonic_ms))
+        held = before.state.channels, before.newest.channels
+        for channel_id in {it.id for old in held for it in changed(membership.newest.channels, old)}:
             self._wipe_stale_nonces(channel_id, before.current_lock(channel_id))
         for channel_id, code, text in _news(before.state, membership.state):
             turn.notify(Notice(channel_id, membership.wallet.charter.name, text, code))
@@ -171,7 +181,8 @@ def check_others(group: Group, acknowledged: events.Acknowledged, acks: Sequence
 
 def _news(before: State, after: State) -> Iterator[tuple[bytes, str, str]]:
     """Yield the id, a code and a text for each channel that has opened or closed."""
-    old, new = ({channel.id: channel.stage for channel in state.channels} for state in (before, after))
+    old = {channel.id: channel.stage for channel in changed(after.channels, before.channels)}
+    new = {channel.id: channel.stage for channel in changed(before.channels, after.channels)}
     for channel_id in old | new:
         was, name = old.get(channel_id), f"channel {channel_id.hex()[:16]}"
         # A member that missed entries may find an open channel gone.

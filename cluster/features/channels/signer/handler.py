@@ -168,6 +168,7 @@ class ChannelHandler:
         before = dict(self._reports)
         self.addresses.tick(turn)
         for wallet_id, member in self.members.items():
+            member.membership.check_rebuilt(turn)
             if member.membership.continuity.tick(turn):
                 # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.
                 turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))

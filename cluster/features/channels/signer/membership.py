@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
+from operator import attrgetter
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -14,29 +15,31 @@ from cluster.features.channels.signer.continuity import Continuity
 from cluster.features.channels.signer.shown_entries import Shown
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity
+from cluster.protocol.records.channel_events import EventRecords
 from cluster.protocol.records.channel_payloads import (
     ExitApproved,
     PreimageOpened,
     Stored,
     event_in,
-    record_of,
-    refers_to_last,
 )
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelStateRecord
+from cluster.protocol.records.channel_pieces import piece_in
+from cluster.protocol.records.channels import ChannelEntryRecord, ChannelsBack, ChannelStateRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
-from lightning.log.certificates import sign_verdict
+from lightning.log.certificates import certificate_of, check_ack, check_certified, sign_verdict
 from lightning.log.commitments import point_of_secret
-from lightning.log.events import Acknowledged, Certified
+from lightning.log.deltas import changed
+from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.promises import Promises
-from lightning.log.state import Channel, State
+from lightning.log.state import ISOLATION_RULES, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
 from lightning.notes import ChannelNote, channel_of
 from lightning.revocation import RevocationProof
 from lightning.values import MAX_CHANNELS, Refusal
 
 _T = TypeVar("_T")
+_ID = attrgetter("proposal.channel")
 
 
 class Membership:
@@ -67,13 +70,12 @@ class Membership:
         """By channel, the proof with the highest number that this member was shown."""
         self.shown: tuple[Shown, ...] = ()
         """The valid entries on top of the certified state that fellows have shown."""
-        self._last_record: Body | None = None
-        self._state_records: tuple[Body | None, ...] = ()
-        self._nonce_records: dict[bytes, Body] = {}
-        """By channel, the record that names the last exit lock for which this member made a nonce."""
+        self.is_damaged = False
+        """True while the state that a start has rebuilt is not the one that its certificate names."""
+        self._records = EventRecords()
+        self._is_checked = self._has_gap = False
         self._secrets: dict[bytes, tuple[int, bytes]] = {}
         """By channel, the number and secret of a commitment that the peer has revoked outside this member's log."""
-        self._storing: tuple[Body, Stored] | None = None
         self._notes: tuple[ChannelNote, ...] = ()
         self._channels: tuple[Channel, ...] | None = ()
         self.verdict_on = lru_cache(2 * MAX_CHANNELS)(self._state_fact)
@@ -134,7 +136,7 @@ class Membership:
     @property
     def newest(self) -> State:
         """The state after the newest entry that this member has acknowledged or seen certified."""
-        return self.state if self.pending is None else self.pending.state
+        return self.promises.newest
 
     @property
     def possible(self) -> list[State]:
@@ -162,22 +164,26 @@ class Membership:
         state, and two of their commitments may have one number. The stage is the certified one, if there is one.
         """
         if self._channels is None:
-            versions: dict[bytes, list[Channel]] = {}
-            for channel in (*self.state.channels, *self.newest.channels):
-                versions.setdefault(channel.id, []).append(channel)
-            self._channels = tuple(
-                _merged(known, self._shown_of(key), self.opened(key), self._secrets.get(key))
-                for key, known in versions.items()
-            )
-            self._channels = self._with_noted(self._channels)
+            channels = dict(zip(map(_ID, self.state.channels), self.state.channels, strict=True))
+            for key in self._with_versions():
+                if known := list(filter(None, (self.state.channel(key), self.newest.channel(key)))):
+                    channels[key] = _merged(
+                        known, self._shown_of(key), self.opened(key), self._secrets.get(key)
+                    )
+            self._channels = self._with_noted(channels)
         return self._channels
+
+    def _with_versions(self) -> Iterable[bytes]:
+        """Return the ids of the channels of which the member may know more than the certified state holds."""
+        states = self.newest, *(each.state for each in self.shown)
+        newer = (channel.id for state in states for channel in changed(self.state.channels, state.channels))
+        return dict.fromkeys((*newer, *(each.channel.id for each in self.promises.opened), *self._secrets))
 
     def take_notes(self, notes: tuple[ChannelNote, ...]) -> None:
         """Take the channels' notes. One that the log lacks comes from a backup, and is watched for claims."""
         self._notes, self._channels = notes, None
 
-    def _with_noted(self, logged: tuple[Channel, ...]) -> tuple[Channel, ...]:
-        channels = {channel.id: channel for channel in logged}
+    def _with_noted(self, channels: dict[bytes, Channel]) -> tuple[Channel, ...]:
         for note in self._notes:
             known = channels.get(note.channel)
             if note.channel not in self.state.used_ids if known is None else known.terms is None:
@@ -207,17 +213,53 @@ class Membership:
 
     # Records.
 
-    def store(self, event: Stored, turn: Turn) -> None:
-        """Queue the record of an event, which takes effect at once and is committed before any reply."""
-        record = record_of(event, turn.now.wall_ms, self.promises.last)
-        self._storing = record, event  # so that `apply` need not parse what was just encoded
-        turn.store(record, self.wallet_id)
+    def store(self, event: Stored, turn: Turn, charge: Callable[[int], None] = lambda size: None) -> None:
+        """Queue the records of an event, which takes effect at once and is committed before any reply.
+
+        `charge` first gets their size in bytes, and may refuse them.
+        """
+        self.check_rebuilt(turn)
+        if isinstance(event, LockOpened) and self.state.rules >= ISOLATION_RULES:
+            event = replace(event, beneath=None)  # it is the certified state, which the earlier records hold
+        records = self._records.write(event, self.promises.nonces, turn.now.wall_ms)
+        charge(sum(len(record.payload) for record in records))
+        for record in records:
+            turn.store(record, self.wallet_id)
+
+    def check_rebuilt(self, turn: Turn) -> None:
+        """Once after a start, count as restored unless the rebuilt states are the signed ones. Claims go on."""
+        if self._is_checked:
+            return
+        self._is_checked = True
+        self.is_damaged = self.state.rules >= ISOLATION_RULES and not self._is_as_signed()
+        if self.is_damaged or self._has_gap:
+            self._records.start_over()
+            self.continuity.lose(turn)
+
+    def _is_as_signed(self) -> bool:
+        try:
+            check_certified(self.group, self.state, self.certificate)
+            if (pending := self.pending) is not None:
+                group = self.group.of_epoch(self.state.epoch)
+                check_ack(group, certificate_of(group, pending.entry, pending.state, ()), pending.ack)
+        except Refusal:
+            return False
+        return True
+
+    def _read(self, entry: Body) -> Stored | None:
+        self._has_gap &= not isinstance(entry, ChannelsBack)
+        try:
+            return self._records.read(entry)
+        except ValueError:
+            if not isinstance(entry, ChannelEntryRecord | ChannelStateRecord) or not piece_in(entry.payload):
+                raise
+            self._has_gap = True
+            return None
 
     def apply(self, entry: Body) -> None:
         """Update the membership from a new or replayed record of this wallet."""
         self.continuity.apply(entry)
-        is_new = self._storing is not None and self._storing[0] is entry
-        event = self._storing[1] if self._storing and is_new else event_in(entry, self.promises.last)
+        event = self._read(entry)
         if isinstance(event, ExitApproved):
             self.exits_approved.add(event.channel)
         elif isinstance(event, PreimageOpened):
@@ -226,11 +268,8 @@ class Membership:
             self.revocations[event.channel], self._channels = event, None
         elif event is not None:
             self.promises, self._channels = self.promises.after(event), None
-            if isinstance(event, Acknowledged):
-                self._last_record = entry
-                self._nonce_records |= {channel_id: entry for channel_id, _ in event.nonces}
-            elif isinstance(event, Certified):
-                self._state_records = entry, self._last_record if refers_to_last(entry) else None
+            if isinstance(event, Certified):
+                self.is_damaged = self.is_damaged and not self._is_as_signed()
                 self._forget_ended()
 
     def _forget_ended(self) -> None:
@@ -240,12 +279,11 @@ class Membership:
             opened for opened in self.preimages_opened if opened.payment_hash in accepted
         }
         self.revocations = {key: proof for key, proof in self.revocations.items() if self.state.channel(key)}
-        self._nonce_records = {key: self._nonce_records[key] for key, _ in self.promises.nonces}
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a snapshot can archive, because it holds no current promise."""
         if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
-            return entry in (self._last_record, *self._state_records, *self._nonce_records.values())
+            return self._records.needs(entry)
         event = event_in(entry)
         if isinstance(event, RevocationProof):
             return event == self.revocations.get(event.channel)

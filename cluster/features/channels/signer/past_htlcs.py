@@ -11,6 +11,7 @@ from cluster.protocol.records.past import htlcs_mark
 from cluster.protocol.records.table import read
 from lightning.bolt3.commitment import untrimmed
 from lightning.htlc_duties import PastHtlc
+from lightning.log.deltas import changed
 from lightning.log.state import PAYMENT_RULES, State
 from lightning.values import decode, encode
 
@@ -31,25 +32,31 @@ class PastHtlcs:
         self._wallet_id, self._find = wallet_id, find
         self._recent: dict[_Commitment, bytes] = {}
         self._unstored: dict[_Commitment, bytes] = {}
-        self._live: set[_Commitment] = set()
-        self._noted: State | None = None
+        self._noted, self._is_replayed = State(), True
 
     def note(self, certified: State) -> None:
         """Take each certified state, new or replayed, so that a crash before `store` loses nothing."""
-        if certified is self._noted:
+        if certified is self._noted or certified.rules < PAYMENT_RULES:
             return
-        self._noted, live = certified, set()
-        for channel in certified.channels if certified.rules >= PAYMENT_RULES else ():
+        before, self._noted = self._noted, certified
+        for channel in changed(before.channels, certified.channels):
+            noted = {each.number for each in old.theirs} if (old := before.channel(channel.id)) else set()
             for theirs in channel.theirs:
-                live.add(key := (channel.id, theirs.number))
-                if key not in self._live and key not in self._recent and channel.terms is not None:
+                key = channel.id, theirs.number
+                if theirs.number not in noted and key not in self._recent and channel.terms is not None:
                     htlcs = untrimmed(theirs.balances, channel.terms.theirs.limits.dust_sats)
                     if past := sorted({(htlc.is_ours, htlc.payment_hash, htlc.expiry) for htlc in htlcs}):
                         self._unstored[key] = encode(past)
-        self._live = live
 
     def store(self, turn: Turn) -> None:
         """Store what is noted."""
+        if self._is_replayed:  # a start also reads states whose outputs a snapshot has archived
+            self._is_replayed, replayed, self._unstored = False, self._unstored, {}
+            self._unstored = {
+                key: payload
+                for key, payload in replayed.items()
+                if not set(self.of(*key)).issuperset(decode(payload, list[PastHtlc]))
+            }
         for (channel_id, number), payload in list(self._unstored.items()):
             turn.store(ChannelHtlcsRecord(turn.now.wall_ms, payload, channel_id, number), self._wallet_id)
 

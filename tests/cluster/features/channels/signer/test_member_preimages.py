@@ -112,7 +112,7 @@ def test_a_stored_opening_is_repeated_until_its_invoice_is_paid():
 
 
 def test_a_state_is_stored_once_and_survives_a_snapshot_beneath_a_newer_entry():
-    world = World().open()
+    world = World(rules=3).open()
     world.pay()
     member, certified = world.members[0], world.state
     entry, state = member.seat.disk[-2:]
