@@ -8,11 +8,12 @@ from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.htlc_duties import HtlcOutputs
 from lightning.log.capacity import is_small
+from lightning.log.failing import failed_parts
 from lightning.log.paying import open_ids
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.state import Channel, Settle, State
 from lightning.log.steps import Fact, FactKind
-from lightning.sightings import Sight
+from lightning.sightings import Sight, Trace
 from lightning.terms import Htlc
 
 GRACE_BLOCKS = 144
@@ -61,6 +62,35 @@ def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: 
     for htlc in sorted(live_htlcs(channel), key=lambda htlc: htlc.id):
         if htlc.is_ours and htlc.id in ids and (kind := _fate(channel, htlc, outputs, sight)):
             yield Fact(channel.id, kind, htlc.id)
+
+
+def failure_facts(
+    certified: State, channel: Channel, outputs: HtlcOutputs | None, sight: Sight
+) -> Iterator[Fact]:
+    """Yield, for a fresh view, that each failed HTLC is gone unless the peer may have its money on chain.
+
+    The `certified` state has the secret of every commitment with that HTLC, so justice keeps the fact true.
+    """
+    parts = failed_parts(certified, channel)
+    if not parts or not is_conclusive(sight.traces[channel.id], outputs):
+        return
+    revoked = outputs if outputs is not None and _may_have_failed_htlcs(channel, outputs) else None
+    for part, payment in parts:
+        if revoked is None or not is_held_by_peer(revoked, {payment.payment_hash}, sight.tip):
+            yield Fact(channel.id, FactKind.HTLC_GONE, part.id)
+
+
+def is_conclusive(trace: Trace, outputs: HtlcOutputs | None) -> bool:
+    """Return True if a trace shows the funding coin unspent, or spent by a close that the member can place."""
+    if trace.closing is None:
+        return trace.funding is not None and not trace.has_gap
+    return not trace.has_gap and (outputs is not None or not commitment.is_marked(trace.closing.tx))
+
+
+def _may_have_failed_htlcs(channel: Channel, outputs: HtlcOutputs) -> bool:
+    # Only its number identifies a live commitment of the peer, who can repeat a point.
+    number = commitment.number_of(outputs.trace.watch.terms, outputs.tx)
+    return not outputs.is_ours and all(theirs.number != number for theirs in channel.theirs)
 
 
 def is_held_by_peer(outputs: HtlcOutputs, hashes: Container[bytes], tip: int) -> bool:

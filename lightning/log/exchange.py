@@ -5,11 +5,10 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import capacity, commitments, paying, receiving, sizes
+from lightning.log import capacity, commitments, failing, paying, receiving, sizes
 from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Settle, State
 from lightning.log.steps import Revoked, Sign, Take
 from lightning.log.tags import Tag
-from lightning.log.updates import live_ids
 from lightning.values import Refusal
 
 
@@ -63,7 +62,7 @@ def check_sign_certified(state: State, channel: Channel) -> None:
 
 def without_removed(state: State, channel: Channel) -> State:
     """Return the state after a channel has lost a live commitment, and with it perhaps the last trace of HTLCs."""
-    # A part that was settled is no longer open, so these were failed.
-    if failed := paying.open_ids(state, channel.id) - live_ids(channel, is_ours=True):
+    parts = failing.failed_parts(state, channel)
+    if failed := {part.id for part, _ in parts if not failing.needs_fact(state, part)}:
         state = paying.with_failed(state, channel.id, failed)
     return receiving.without_finished(state)

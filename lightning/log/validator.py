@@ -11,6 +11,7 @@ from lightning.group import Group
 from lightning.log import (
     commitments,
     exchange,
+    failing,
     handover,
     opening,
     paying,
@@ -229,7 +230,8 @@ def _seen(group: Group, state: State, step: Seen) -> State:
 def _seen_htlc(state: State, channel: Channel, fact: Fact) -> State:
     if fact.kind in _STAGES or fact.htlc is None or fact.htlc not in paying.open_ids(state, channel.id):
         raise Refusal(Tag.LOG_STEP, f"the fact {fact.kind} is about no open HTLC of a payment")
-    if channel.stage is not Stage.CLOSED:
+    is_failed = fact.kind is FactKind.HTLC_GONE and failing.is_failed(state, channel, fact.htlc)
+    if channel.stage is not Stage.CLOSED and not is_failed:
         raise Refusal(
             Tag.LOG_STEP, f"an HTLC ends on chain only in a closed channel, and this is {channel.stage}"
         )

@@ -9,8 +9,8 @@ from functools import partial
 
 from cluster.features.channels.host import close_status, closing, exits, opening, sending, updates
 from cluster.features.channels.host.failures import FailureGate
-from cluster.features.channels.host.filling import htlc_facts
 from cluster.features.channels.host.hosted import Hosted
+from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.negotiation import interrupted
 from cluster.features.channels.host.peers import Talk

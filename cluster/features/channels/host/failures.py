@@ -1,4 +1,4 @@
-"""Keeps a revocation out of the log while members may refuse it for lack of a view of the chain.
+"""Under versions 2 and 3 of the rules, keeps a revocation out of the log while members may lack the view for it.
 
 The host cannot replace an entry, so a refused one would stop every channel of the wallet. It would do so for good if
 the members then found that the peer has swept the failed HTLC.
@@ -15,7 +15,7 @@ from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.troubles import Trouble
 from lightning.log.queries import failing_payments
 from lightning.log.returning import may_have_approved
-from lightning.log.state import Payment, State
+from lightning.log.state import ISOLATION_RULES, Payment, State
 from lightning.values import Refusal
 
 RECENT_MS = 5 * 3_600_000
@@ -34,7 +34,7 @@ class FailureGate:
     def note_payments(self) -> None:
         """Date the payments that are new in the certified state."""
         wallet, before = self._hosted.wallet, self._entered_ms
-        if (state := wallet.records.state) is not self._state:
+        if (state := wallet.records.state) is not self._state and state.rules < ISOLATION_RULES:
             now_ms = wallet.context.turn.now.wall_ms if wallet.log.is_current and self._state else 0
             ids = (held.payment.id for held in state.payments)
             self._state, self._entered_ms = state, {key: before.get(key, now_ms) for key in ids}
@@ -42,7 +42,9 @@ class FailureGate:
     def wait_due(self, talk: Talk) -> Action | None:
         """Return an action that only says why, if the peer's revocation must wait."""
         hosted, wallet = self._hosted, self._hosted.wallet
-        payments = failing_payments(wallet.records.state, hosted.channel) if talk.revoked else ()
+        if not talk.revoked or wallet.records.state.rules >= ISOLATION_RULES:
+            return None
+        payments = failing_payments(wallet.records.state, hosted.channel)
         strict = self._needing_view(payments)
         lacking = sorted(strict.intersection(self._lacking())) if strict else []
         if not lacking:

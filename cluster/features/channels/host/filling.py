@@ -10,14 +10,15 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host import signing
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.htlcs import Outgoing, PayerSide
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.receiving import Failure, Receiver
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.host.upgrading import check_upgradable
 from lightning.log import queries
-from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Stage, State
-from lightning.log.steps import Seen, Sign, Take, Upgrade
+from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, State
+from lightning.log.steps import Sign, Take, Upgrade
 from lightning.log.validator import known_channel
 from lightning.terms import Htlc
 from lightning.values import Refusal
@@ -42,19 +43,6 @@ def fill(wallet: WalletParts, receiver: Receiver, payer: PayerSide, entry: NextE
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
         for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds):
             payer.dropped(htlc, refusal)
-
-
-def htlc_facts(wallet: WalletParts, state: State) -> list[Seen]:
-    """Return the steps for what w members say has become of our open HTLCs in closed channels."""
-    closed = {
-        each.id: queries.open_parts(state, each.id) for each in state.channels if each.stage is Stage.CLOSED
-    }
-    facts = wallet.members.agreed_facts() if any(closed.values()) else ()
-    return [
-        Seen(fact, wallet.members.verdicts(fact))
-        for fact in facts
-        if fact.htlc in closed.get(fact.channel, ())
-    ]
 
 
 def _signable(wallet: WalletParts, entry: NextEntry) -> list[Hosted]:

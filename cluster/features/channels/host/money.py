@@ -86,6 +86,8 @@ class Money:
         for preimage in report.preimages:
             self._wallet.preimages.learn(preimage)
         self.payer.take_report(member, report)
+        if any(fact.htlc is not None for fact, _ in report.facts):
+            self._wallet.log.wake()
 
     def run(self, now_ms: int) -> bool:
         """Do what is due, and return True if anything moved."""

@@ -12,9 +12,10 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
-from lightning.htlc_deadlines import htlc_facts, overdue
+from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
-from lightning.log.state import Channel, Stage
+from lightning.log.failing import paying_channels
+from lightning.log.state import ISOLATION_RULES, Channel, Stage
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
@@ -126,7 +127,8 @@ class Outlook:
     @cached_property
     def uncertified_secrets(self) -> list[bytes]:
         """The secrets of the peers' mined commitments that are live in the certified state. Others may lack them."""
-        channels = self._membership.state.channels
+        state = self._membership.state
+        channels = state.channels if state.rules < ISOLATION_RULES else ()
         mined = ((self.htlcs(channel.id), channel.theirs[:1]) for channel in channels)
         return [it.secret for it, live in mined if it and it.secret and live and it.point == live[0].point]
 
@@ -164,9 +166,11 @@ class Outlook:
         facts = [
             Fact(key, kind) for key in certified if self.covers(key) for kind in self._standings[key].facts()
         ]
-        for channel in member.state.channels:
+        for channel in paying_channels(member.state):
             if (htlcs := self.htlcs(channel.id)) is not None:
                 facts += htlc_facts(member.state, channel, htlcs, self.sight)
+            if self.covers(channel.id):
+                facts += failure_facts(member.state, channel, htlcs, self.sight)
         del facts[2 * MAX_CHANNELS :]
         return tuple((fact, member.verdict_on(fact)) for fact in facts)
 

@@ -1,6 +1,7 @@
 """Keeps a member from acknowledging that an HTLC of ours has failed while the peer has its money on chain.
 
 A host can keep a close out of the log. The peer can then take the HTLC, wait until justice is too late, and revoke.
+This serves only versions 2 and 3 of the rules. From version 4 on, a failure needs the fact of `failure_facts`.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from lightning.bolt3.commitment import number_of
 from lightning.htlc_deadlines import is_held_by_peer
 from lightning.log.queries import failing_payments
 from lightning.log.returning import may_have_approved
-from lightning.log.state import Channel, Payment
+from lightning.log.state import ISOLATION_RULES, Channel, Payment
 from lightning.log.steps import Entry, Revoked
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -34,6 +35,8 @@ class FailureCheck:
     def check(self, entry: Entry, now: Now) -> None:
         """Raise Refusal if the next entry, which is valid, fails an HTLC whose money may not come back."""
         state = self._membership.state
+        if state.rules >= ISOLATION_RULES:
+            return
         for step in (step for step in entry.steps if isinstance(step, Revoked)):
             if (channel := state.channel(step.channel)) and (payments := failing_payments(state, channel)):
                 self._check_not_taken(channel, payments, step.secret)

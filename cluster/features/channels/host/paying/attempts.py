@@ -50,7 +50,9 @@ class Attempts:
         """Learn from the attempts that have left the state. Raise Refusal if the payee refuses for good."""
         if len(held.parts) >= len(self.out):
             return
-        for onion_hash in self.out.keys() - _open_onions(state, held):
+        if len(onions := _open_onions(state, held)) < len(held.parts):
+            return  # a failed part still counts against the payment
+        for onion_hash in self.out.keys() - onions:
             attempt = self.out.pop(onion_hash)
             if attempt.has_failed:
                 lesson = learn(graph, self.failed, attempt.route, attempt.secrets, attempt.reason, now_s)
@@ -73,7 +75,7 @@ def _open_onions(state: State, held: Paying) -> set[bytes]:
     parts = {(part.channel, part.id) for part in held.parts}
     return {
         htlc.onion_hash
-        for channel in (state.channels if parts else ())
+        for channel in filter(None, map(state.channel, {part.channel for part in held.parts}))
         for balances in live_balances(channel)
         for htlc in balances.htlcs
         if htlc.is_ours and (channel.id, htlc.id) in parts
