@@ -3,10 +3,13 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 from worlds.channel_chain import Parties, Watchers
 
+from cluster.features.channels.process import scan
 from cluster.features.channels.process import watch as channel_watch
 from cluster.io.storage.datadir import DataDir
+from lightning.values import digest, encode
 
 
 class Thread(channel_watch.ChannelWatch):
@@ -37,6 +40,13 @@ class Thread(channel_watch.ChannelWatch):
         while self._poll():
             pass
         return list(self.offered)
+
+    def restart(self, change=lambda saved: saved):
+        """Return the watch of a new process, after `change` to the scan's file."""
+        file = self._followed[b"w" * 32].scan._file
+        payload = encode(change(scan._load(file)))
+        file.write_bytes(digest("scan", payload) + payload)
+        return Thread(self.world, self._datadir.path)
 
     def reorganise(self):
         self.world.chain.undo(1)
@@ -100,3 +110,32 @@ def test_a_close_with_a_false_witness_is_not_offered(thread, witness):
     thread.poll()
     thread.reorganise()
     assert thread.poll() == []
+
+
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_a_close_that_is_removed_5_deep_is_offered_again_after_restarts_with_empty_mempools(
+    thread, is_stored
+):
+    """Attack 27. Without the stored close, the members would have to meet once more."""
+    world = thread.world
+    theirs = world.parties.commitment(world.channel, is_ours=False)
+    world.mine(theirs)
+    for _ in range(4):
+        world.mine()
+    thread.poll()
+    world.chain.undo(5)
+    world.mine(empty=6)
+    for _ in range(2):
+        thread = thread.restart(lambda saved: saved if is_stored else replace(saved, closes=()))
+        assert thread.poll() == [theirs.to_bytes()] * is_stored
+
+
+@pytest.mark.parametrize("is_parsed", [True, False])
+def test_a_stored_close_is_verified_when_it_is_read(thread, is_parsed):
+    world = thread.world
+    theirs = world.parties.commitment(world.channel, is_ours=False)
+    world.mine(theirs)
+    thread.poll()
+    thread.reorganise()
+    forged = theirs.witnessed((bytes(64),)).to_bytes() if is_parsed else b"no transaction"
+    assert thread.restart(lambda saved: replace(saved, closes=((world.channel.id, forged),))).poll() == []

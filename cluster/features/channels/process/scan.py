@@ -37,12 +37,13 @@ class _Progress(Value, frozen=True):
 class _Saved(Value, frozen=True):
     scanner: str
     channels: tuple[_Progress, ...]
+    closes: tuple[tuple[bytes, bytes], ...] = ()
 
 
 class ChannelScan:
     """The traces of one wallet's channels. The file is a cache: without it, the scan starts again.
 
-    `closes` gets the last signed close that a block had, by channel id, and keeps it through reorganisations.
+    `closes` gets the last signed close that a block had, by channel id. It outlasts reorganisations and restarts.
     """
 
     def __init__(self, file: Path, closes: dict[bytes, Tx] | None = None) -> None:
@@ -50,6 +51,7 @@ class ChannelScan:
         self._saved = _load(file)
         self._scanner = self._saved.scanner
         self._channels = {progress.trace.watch: progress for progress in self._saved.channels}
+        self._unverified = dict(self._saved.closes)
         self._indexed: set[tuple[int, bytes]] = set()
         self._source: Source | None = None
 
@@ -64,6 +66,7 @@ class ChannelScan:
 
         `second_scripts` has the script of the second level by the txid of a mined commitment.
         """
+        self._keep_closes(watches)
         if source.scanner != self._scanner:  # the earlier server may have left something out
             self._scanner, self._channels = source.scanner, {}
         self._channels = {watch: _checked(source, tip, self._channels.get(watch), watch) for watch in watches}
@@ -85,6 +88,15 @@ class ChannelScan:
     def traces(self, tip: int) -> dict[bytes, Trace]:
         """Return, by channel id, the traces that are complete up to block `tip`."""
         return {watch.channel: done.trace for watch, done in self._channels.items() if done.height >= tip}
+
+    def _keep_closes(self, watches: Sequence[Watch]) -> None:
+        """Take the file's closes that are signed for the watched channels, and forget those of other channels."""
+        for watch in watches if self._unverified else ():
+            if (close := _verified(watch, self._unverified.get(watch.channel, b""))) is not None:
+                self.closes.setdefault(watch.channel, close)
+        self._unverified = {}
+        for channel_id in self.closes.keys() - (watch.channel for watch in watches):
+            del self.closes[channel_id]
 
     def _rewind_all(self, height: int) -> None:
         self._channels = {watch: _rewound(progress, height) for watch, progress in self._channels.items()}
@@ -114,7 +126,8 @@ class ChannelScan:
             self._channels[trace.watch] = _Progress(replace(trace, has_gap=has_gap), last, marks)
 
     def _save(self) -> None:
-        saved = _Saved(self._scanner, tuple(self._channels.values()))
+        closes = tuple((channel_id, close.to_bytes()) for channel_id, close in self.closes.items())
+        saved = _Saved(self._scanner, tuple(self._channels.values()), closes)
         if saved != self._saved:
             self._saved, payload = saved, encode(saved)
             with suppress(StateError):  # a full disk must not stop the watching
@@ -180,9 +193,15 @@ def _signed_closes(
         if trace.closing is not None and trace.closing.height == height:
             txid = trace.closing.tx.txid()
             for raw in (tx.raw for tx in transactions if tx.txid == txid):
-                with suppress(ValueError):
-                    if is_signed_close(trace.watch.terms, close := Tx.parse(raw, most=len(raw))):
-                        yield trace.watch.channel, close
+                if (close := _verified(trace.watch, raw)) is not None:
+                    yield trace.watch.channel, close
+
+
+def _verified(watch: Watch, raw: bytes) -> Tx | None:
+    with suppress(ValueError):
+        if is_signed_close(watch.terms, close := Tx.parse(raw, most=len(raw))):
+            return close
+    return None
 
 
 def _scripts(traces: Iterable[Trace]) -> set[bytes]:
