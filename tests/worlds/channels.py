@@ -56,7 +56,8 @@ from lightning.bolt3.tx import Input, Output, Tx
 from lightning.dealing import Book
 from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
-from lightning.log.certificates import check_certified, ends_in
+from lightning.log.certificates import check_certified, ends_in, sign_verdict
+from lightning.log.steps import KnownRules
 from lightning.log.validator import RULES
 from lightning.node_key import NodeKey
 from lightning.preimages import make_invoice_lock
@@ -195,11 +196,20 @@ class Cluster(Nodes):
             self.books[book.header.id] = book
         self.wait(lambda: self.hosted().parts.log.is_working)
         if self.rules == RULES:
-            self.wait(
-                lambda: all(
-                    self.member(name).membership.state.rules == RULES for name in self._running_nodes()
-                )
-            )
+            self.upgrade()
+
+    def allow_upgrade(self):
+        """Let members that were held at older rules say that they know the newest."""
+        self.rules = RULES
+        for member in map(self.member, self._running_nodes()):
+            it = member.membership
+            member.knows_rules = sign_verdict(it.group, KnownRules(RULES), it.index, it.sign)
+
+    def upgrade(self):
+        self.allow_upgrade()
+        self.wait(
+            lambda: all(self.member(name).membership.state.rules == RULES for name in self._running_nodes())
+        )
 
     def _made(self, t, n):
         return made(t, n)

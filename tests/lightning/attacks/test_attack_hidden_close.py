@@ -6,112 +6,148 @@ that still has the HTLC, and the host keeps that close out of the log.
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, made
-from worlds.channel_returns import longer, roll_back
-from worlds.channels import Cluster
-from worlds.nested import fresh
+from worlds.channel_returns import roll_back
+from worlds.hidden_close import Hiding
+from worlds.many_peers import Many
 
-from cluster.features.channels.host import failures
 from cluster.features.channels.host.preimage_relay import PreimageRelay
-from cluster.features.channels.protocol.orders import NOT_READY, Refused, ShowPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.signer import payment_failures
-from lightning.bolt3 import shachain
-from lightning.bolt3.tx import Input, Output, Tx
-from lightning.log.steps import End, Fact, FactKind
-from lightning.log.tags import Tag
-from lightning.views import Ending
+from cluster.features.channels.signer import claiming, outlook
+from lightning import htlc_deadlines
+from lightning.log.steps import Fact, FactKind
 
 pytestmark = pytest.mark.slow
 
-MSAT = 4_000_000
+with_and_without_the_rule = pytest.mark.parametrize("has_rule", [True, False])
 
 
-class Hiding(Cluster):
-    """A payment that lacks only the peer's revocation to have failed. `refusals` has the tags of members' refusals."""
+class TwoPeers(Hiding, Many):
+    """Our balance is only with the second peer, so the payment goes through that."""
 
-    def __init__(self, t=2, n=3, msat=MSAT, prepare=lambda world: None, **more):
-        super().__init__(t, n, **more)
-        self.accept()
-        prepare(self)
-        peer, self.refusals, self.held = self.peer, set(), []
-        invoice, self.preimage = self.peer_invoice(msat)
-        self.id, self.request = self.order(invoice)
-        peer.network.is_holding = True
-        self.ask_news(PayInvoices((self.request,)))
-        self.wait(lambda: peer.network.held)
-        self.ask_news(PayInvoices((self.request,), are_withdrawn=True))  # so that the host does not retry
-        self.commitment, self.success = peer.commitment_tx(), peer.success_tx(self.preimage)
-        peer._on_CommitmentSigned = self.held.append
-        peer.release(fail=True)
-        self.wait(lambda: self.held)
-        del peer._on_CommitmentSigned
-        self.tamper = self.hide
+    def accept(self, **terms):
+        if terms:
+            return super().accept(**terms)
+        self.honest = self.add_peer(push_msat=0)
+        return self.add_peer(push_msat=300_000_000)
 
-    def hide(self, member, order, reply):
-        """Keep the chain from the host, except for the claims that any honest coordinator would lead."""
-        if isinstance(reply, Refused):
-            self.refusals.add(reply.tag)
-        is_report = isinstance(reply, Report)
-        return replace(reply, views=(), facts=(), exiting=(), preimages=()) if is_report else reply
 
-    def confirm_all(self, *txs):
-        for tx in txs:
-            self.blocks.offer(tx)
-            self.mine()
-            self.run(ms=100)
+def is_paid(world, invoice, ms=30_000):
+    [htlc_id] = world.peer.pay(invoice.invoice, world.blocks.tip + 147)
+    world.run(lambda: htlc_id in world.peer.results, ms=ms)
+    return isinstance(world.peer.results.get(htlc_id), bytes)
 
-    def take_and_sweep(self):
-        """Let the peer sweep the HTLC as early as it can, and pay the wallet a little so that it looks like justice."""
-        self.confirm_all(self.commitment, self.success)
-        delay = self.channel.terms.ours.limits.delay
-        self.mine(delay - 1)
-        spend = Input(self.success.txid(), 0, delay, (bytes(64), b"script", b"proof"))
-        decoy = Output(400, self.member("node0").claiming.chain_work().watches[0].wallet_script)
-        self.confirm_all(
-            Tx((spend,), (Output(self.success.outputs[0].sats - 600, b"\x51\x20" + fresh()), decoy))
-        )
-        self.mine(6)
 
-    def revoke(self):
-        self.peer.receive(self.held.pop())
-
-    def has_failed(self, ms=3_000):
-        self.run(lambda: self.id in self.ends, ms=ms)
-        return self.id in self.ends and self.ends[self.id] == End(self.ends[self.id].payment)
-
-    def is_punished(self):
-        """Return True if a transaction in the mempool takes the peer's second level for the wallet."""
-        return any(
-            tx.inputs[0].outpoint == (self.success.txid(), 0) and tx.outputs[0].script in self._paths
-            for tx in self.blocks.mempool.values()
-        )
-
-    def lose_views(self):
-        self._look = lambda name: self._work.update({name: self.member(name).claiming.chain_work()})
-        for name in self._running_nodes():
-            self.member(name).claiming._confirmed = None
+def states_gone(world, name):
+    facts = dict(world.member(name).claiming.report(world.now).facts)
+    return Fact(world.channel_id, FactKind.HTLC_GONE, 0) in facts
 
 
 def test_an_htlc_that_the_peer_has_swept_never_fails_and_is_paid_once_the_close_comes_out():
     world = Hiding()
     world.take_and_sweep()
     world.revoke()
-    assert not world.has_failed() and Tag.PAYMENT_ENDED in world.refusals
+    assert not world.has_failed() and not world.refusals
     assert all(world.member(name).membership.newest.paying(world.id).parts for name in world.node_names)
     world.tamper = None
     world.run(ms=6_000)
     assert world.ask_news(PayInvoices((world.request,))).payments[0].preimage == world.preimage
+    world.mine(101)
+    world.wait(lambda: world.id in world.ends)
+    assert world.ends[world.id].sent_msat == 4_000_000
 
 
-def test_it_fails_without_the_rule(monkeypatch):
-    monkeypatch.setattr(payment_failures, "is_held_by_peer", lambda *_: False)
+@pytest.mark.parametrize(
+    "rule", ["lightning.htlc_deadlines.is_held_by_peer", "lightning.log.failing.needs_fact"]
+)
+def test_it_fails_without_the_rule(monkeypatch, rule):
+    monkeypatch.setattr(rule, lambda *_: False)
     world = Hiding()
     world.take_and_sweep()
     world.revoke()
     assert world.has_failed() and not world.is_punished()
+
+
+@pytest.mark.parametrize("is_swept", [False, True])
+def test_a_peer_that_fails_an_htlc_which_it_has_taken_stops_no_other_channel(is_swept):
+    """The host's code is honest. It only hears of the close after the peer's revocation."""
+    world = TwoPeers(3, 4)
+    world.take_and_sweep() if is_swept else world.confirm_all(world.commitment, world.success)
+    invoice = world.invoice(5_000_000)
+    world.revoke()
+    assert not world.has_failed() and world.is_punished() != is_swept
+    world.tamper = None
+    world.use(world.honest)
+    world.run(ms=6_000)
+    assert is_paid(world, invoice), world.hosted().parts.log.worker.trouble
+
+
+def test_it_stops_the_other_channel_under_the_old_rules():
+    world = TwoPeers(3, 4, rules=3)
+    world.take_and_sweep()
+    invoice = world.invoice(5_000_000)
+    world.revoke()
+    assert not world.has_failed()
+    world.use(world.honest)
+    assert not is_paid(world, invoice, ms=6_000)
+
+
+@with_and_without_the_rule
+def test_a_stale_view_states_no_failure(monkeypatch, has_rule):
+    world = Hiding()
+    world.lose_views()
+    world.take_and_sweep()
+    if not has_rule:
+        monkeypatch.setattr(claiming.Claiming, "fresh_sight", lambda self, now: self._sight)
+    world.revoke()
+    assert world.has_failed() != has_rule and not world.refusals
+
+
+@with_and_without_the_rule
+@pytest.mark.parametrize("flaw", ["unplaced", "gap"])
+def test_a_view_that_may_hide_the_htlc_states_no_failure_and_stops_no_other_channel(
+    monkeypatch, flaw, has_rule
+):
+    world = TwoPeers(2, 3)
+    trace, attacked = world.blocks.trace, world.channel_id
+
+    def flawed(watch, scripts):
+        seen = trace(watch, scripts)
+        if watch.channel != attacked or seen.closing is None:
+            return seen
+        if flaw == "gap":
+            return replace(seen, closing=None, taken=(), seconds=(), has_gap=True)
+        renumbered = replace(seen.closing.tx, locktime=seen.closing.tx.locktime ^ 64)
+        return replace(seen, closing=replace(seen.closing, tx=renumbered))
+
+    world.blocks.trace = flawed
+    world.take_and_sweep()
+    if not has_rule:
+        monkeypatch.setattr(htlc_deadlines, "is_conclusive", lambda *_: True)
+    world.revoke()
+    assert world.has_failed() != has_rule
+    world.use(world.honest)
+    assert is_paid(world, world.invoice(5_000_000))
+
+
+@with_and_without_the_rule
+def test_a_revocation_that_is_only_pending_or_shown_states_no_failure(monkeypatch, has_rule):
+    """A host could keep such a verdict, and have the entry certified only when the peer has swept the HTLC."""
+    world = Hiding(3, 4).listen()
+    pending, shown = (world.member(name).membership for name in ("node0", "node3"))
+    world.run(ms=35_000)
+    if not has_rule:
+
+        def from_any_state(certified, channel, *seen):
+            state = (pending if certified is pending.state else shown).possible[-1]
+            return htlc_deadlines.failure_facts(state, state.channel(channel.id), *seen)
+
+        monkeypatch.setattr(outlook, "failure_facts", from_any_state)
+    world.dark = {"node2", "node3"}
+    world.revoke()
+    world.wait(lambda: len(shown.possible) == 2)
+    assert pending.pending and not shown.pending
+    assert states_gone(world, "node0") == states_gone(world, "node3") != has_rule
 
 
 def test_an_htlc_that_the_peer_has_taken_fails_only_when_justice_has_brought_it_back():
@@ -133,25 +169,6 @@ def test_a_close_with_the_newest_commitment_does_not_hold_up_the_failure():
     assert world.has_failed() and not world.refusals
 
 
-def test_a_recent_payment_fails_without_a_view_of_the_chain():
-    world = Hiding()
-    world.lose_views()
-    world.revoke()
-    assert world.has_failed() and not world.refusals
-
-
-def test_an_older_payment_fails_only_with_a_fresh_view(monkeypatch):
-    world = Hiding()
-    monkeypatch.setattr(payment_failures, "RECENT_MS", 1_000)
-    world.run(ms=1_500)
-    world.lose_views()
-    world.revoke()
-    assert not world.has_failed() and world.refusals == {NOT_READY}
-    del world._look
-    world.mine()
-    assert world.has_failed()
-
-
 def test_a_peer_gains_nothing_by_giving_its_newest_commitment_the_point_of_the_mined_one():
     def repeat_point(world):
         point = world.peer._point
@@ -161,7 +178,7 @@ def test_a_peer_gains_nothing_by_giving_its_newest_commitment_the_point_of_the_m
     assert len({theirs.point for theirs in world.channel.theirs}) == 1
     world.take_and_sweep()
     world.revoke()
-    assert not world.has_failed(ms=1_000) and Tag.PAYMENT_ENDED in world.refusals
+    assert not world.has_failed(ms=1_000) and not world.refusals
 
 
 def test_a_small_htlc_whose_justice_never_comes_does_not_stop_the_log():
@@ -171,55 +188,22 @@ def test_a_small_htlc_whose_justice_never_comes_does_not_stop_the_log():
     assert world.has_failed() and not world.refusals
 
 
-def test_a_member_that_slept_through_the_payment_needs_no_view():
-    def put_to_sleep(world):
-        world.wait(lambda: not any(world.member(name)._judge.clock_in_doubt for name in world.node_names))
-        world.stop("node3")
-
-    world = Hiding(3, 4, prepare=put_to_sleep)
-    world.restart("node3")
-    world.lose_views()
-    world.stop("node0")
-    world.revoke()
-    assert world.has_failed(ms=10_000)
-
-
-@pytest.mark.parametrize("is_restarted", [False, True])
-def test_an_honest_host_keeps_the_log_going_while_an_old_failure_waits_for_views(monkeypatch, is_restarted):
-    world = Hiding()
+def test_a_failure_waits_for_views_and_says_whose_while_the_log_goes_on():
+    world = TwoPeers(2, 3)
     world.tamper = None
-    monkeypatch.setattr(payment_failures, "RECENT_MS", 0)
     world.lose_views()
-    world.wait(lambda: not any(report.tip for report in world.hosted().parts.members.reports().values()))
-    if is_restarted:
-        world.restart(HOST)  # the peer then asks for the signature again, and revokes
-    else:
-        monkeypatch.setattr(failures, "RECENT_MS", 0)
-        world.revoke()
-    world.wait_for(lambda shown: shown.trouble and "chain backend of node0" in shown.trouble.reason, ms=5_000)
-    assert world.hosted().parts.records.pending is None and world.hosted().parts.log.is_working
+    world.revoke()
+    assert not world.has_failed() and "chain backend of node0" in world.shown().trouble.reason
+    world.use(world.honest)
+    world.exchange()
     del world._look
     world.mine()
-    assert world.run(lambda: not world.hosted().parts.records.state.payments, ms=10_000)
+    assert world.has_failed()
 
 
-def test_an_htlc_that_justice_took_with_a_secret_from_outside_the_log_is_gone():
-    world = Hiding()
-    world.confirm_all(world.commitment)
-    claiming = world.member("node0").claiming
-    for name in world.node_names:
-        world.member(name).claiming.show_preimage(ShowPreimage(shachain.from_seed(world.peer._seed, 1)), None)
-    taken = world.success.inputs[0].outpoint
-    world.wait(lambda: any(tx.inputs[0].outpoint == taken for tx in world.blocks.mempool.values()))
-    world.mine(6)
-    assert Fact(world.channel_id, FactKind.HTLC_GONE, 0) in dict(claiming.report(world.now).facts)
-
-
-@pytest.mark.parametrize("has_relay", [True, False])
-def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monkeypatch, has_relay):
-    """Member 2 is hostile, and member 3 never hears of the revocation. Justice needs it."""
-    if not has_relay:
-        monkeypatch.setattr(PreimageRelay, "_relay_secrets", lambda relay: None)
+def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monkeypatch):
+    """Member 2 is hostile, and member 3 never hears of the revocation. The certified state brings it, with no relay."""
+    monkeypatch.setattr(PreimageRelay, "_relay_secrets", lambda relay: None)
     world = Hiding(3, 4, spare=True)
     world.tamper, (*_, hostile, dark) = None, world.node_names
     world.stop(dark)
@@ -233,43 +217,26 @@ def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monk
     world.restart(dark)
     assert all(world.member(name).membership.state.payments for name in world._running_nodes())
     world.confirm_all(world.commitment, world.success)
-    claiming = world.member(dark).claiming
-    claiming.show_preimage(ShowPreimage(fresh()), None)
-    assert claiming.view(world.channel_id).ending is Ending.THEIRS
-    assert world.run(world.is_punished, ms=25_000) == has_relay
+    assert world.run(world.is_punished, ms=25_000)
 
 
-@longer
-def test_an_honest_host_keeps_the_log_going_while_a_restored_member_lacks_the_view_for_a_failure():
-    world = Hiding(3, 4)
-    world.tamper, records = None, world.hosted().parts.records
-    roll_back(world, "node3", made(3, 4)[0]["node3"][0])
-    world.wait(lambda: world.member("node3").membership.is_ready and records.pending is None)
-    world.stop("node0")
-    assert_only_the_channel_waits(world, "node3")
-
-
-@longer
-def test_an_honest_host_keeps_the_log_going_while_a_failure_waits_for_views_after_a_change_of_members():
-    class Changed(Hiding, Changing):
-        pass
-
-    def prepare(world):
-        world.replace("node3")
-        world.member("node2").payments.ask_payment = lambda order, turn: Refused(NOT_READY, "no verdict")
-
-    world = Changed(3, 4, prepare=prepare)
-    world.tamper = None
-    world.stop("node0")
-    assert_only_the_channel_waits(world, "node2")
-
-
-def assert_only_the_channel_waits(world, name):
-    world.lose_views()
-    world.run(ms=16_000)
+@pytest.mark.parametrize("is_swept", [False, True])
+def test_a_failure_that_is_under_way_at_the_upgrade_ends_by_the_new_rules(is_swept):
+    world = Hiding(rules=3, spare=True)
+    if is_swept:
+        world.take_and_sweep()
+    world.upgrade()
     world.revoke()
-    world.run(ms=3_000)
-    assert world.hosted().parts.records.pending is None and name in world.shown().trouble.reason
-    del world._look
-    world.mine()
-    assert world.run(lambda: not world.hosted().parts.records.state.payments, ms=40_000)
+    assert world.has_failed() != is_swept and not world.refusals
+
+
+@pytest.mark.parametrize("is_swept", [False, True])
+def test_a_restored_member_states_a_failure_like_any_other(is_swept):
+    world = Hiding(3, 4)
+    roll_back(world, "node3", made(3, 4)[0]["node3"][0])
+    world.wait(lambda: world.member("node3").membership.is_ready)
+    world.stop("node1")
+    if is_swept:
+        world.take_and_sweep()
+    world.revoke()
+    assert world.has_failed(ms=10_000) != is_swept and not states_gone(world, "node3") * is_swept

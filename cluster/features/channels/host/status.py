@@ -8,6 +8,7 @@ from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.close_status import chain_trouble, peer_trouble, progress_of
 from cluster.features.channels.host.closing import closes_by_itself, is_retried
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.htlc_facts import lacking_views
 from cluster.features.channels.host.opening import overdue_funding, unreachable
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
@@ -166,6 +167,7 @@ def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection
         claim_warning(hosted)
         or overdue_funding(hosted)
         or _obstacle(workers)
+        or lacking_views(hosted.wallet, hosted.channel)
         or _advice(hosted, phase, uncovered)
     )
 
