@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from lightning.bolt3.commitment import funder_pays_sats, untrimmed
 from lightning.log.sessions import terms_of
-from lightning.log.state import Channel, State, Update
+from lightning.log.state import Channel, State
 from lightning.log.tags import Tag
 from lightning.log.updates import live_ids, updated
 from lightning.terms import Balances, Limits, Terms
@@ -25,9 +25,9 @@ def is_book_low(channel: Channel) -> bool:
     return (1 << channel.proposal.book.bits) - channel.next_signers.exit_lock.number <= LOW_BOOK_LOCKS
 
 
-def their_next_balances(channel: Channel, more: Sequence[Update] = ()) -> Balances:
+def their_next_balances(channel: Channel) -> Balances:
     """Return the balances of the peer's next commitment before our new updates, by which it judges our adds."""
-    return updated(channel.theirs[-1].balances, ours=(), theirs=(*channel.taken, *more))
+    return updated(channel.theirs[-1].balances, ours=(), theirs=channel.taken)
 
 
 def is_rate_high(channel: Channel, balances: Balances) -> bool:

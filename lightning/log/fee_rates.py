@@ -36,26 +36,41 @@ def cap_sats(channel: Channel) -> int:
 
 def check_cap(channel: Channel, balances: Balances) -> None:
     """Raise Refusal if the peer's commitment pays too much. Once it is revoked, its fee may be our money."""
-    if not capacity.is_rate_high(channel, balances):
-        return
-    outputs = len(untrimmed(balances, terms_of(channel).theirs.limits.dust_sats))
-    if (fee_sats := balances.feerate * _weight(outputs) // 1000) > cap_sats(channel):
+    if capacity.is_rate_high(channel, balances) and (fee_sats := _fee_sats(channel, balances)) > cap_sats(
+        channel
+    ):
         reason = f"at {balances.feerate / 250:,g} sat/vB the peer's commitment would pay {fee_sats:,} sat"
         raise Refusal(Tag.FEE_RANGE, f"{reason}, and the channel's cap is {cap_sats(channel):,} sat")
 
 
-def excess(channel: Channel, *, more: Sequence[Update] = ()) -> Refusal | None:
-    """Return why a high rate keeps us from signing the peer's updates, with `more` of them, or None."""
-    if not channel.theirs or not (channel.taken or more) or channel.proposal.we_fund:
+def is_high(channel: Channel) -> bool:
+    """Return True if the peer's newest rate is above `commitment_rate`."""
+    return bool(channel.ours) and capacity.is_rate_high(channel, channel.ours[-1].balances)
+
+
+def excess(channel: Channel) -> Refusal | None:
+    """Return why a high rate keeps us from signing the peer's updates, or None."""
+    if not channel.taken or not is_high(channel):
         return None
-    terms, balances = terms_of(channel), capacity.their_next_balances(channel, more)
+    terms, balances = terms_of(channel), capacity.their_next_balances(channel)
     try:
-        if capacity.is_rate_high(channel, balances):
-            check_cap(channel, balances)
-            check_fee_paid(terms, balances, terms.theirs.limits.dust_sats)
+        check_cap(channel, balances)
+        check_fee_paid(terms, balances, terms.theirs.limits.dust_sats)
     except Refusal as refusal:
         return refusal
     return None
+
+
+def is_full(channel: Channel) -> bool:
+    """Return True if one more HTLC output would take the fee of the peer's commitment above the cap."""
+    return is_high(channel) and _fee_sats(channel, capacity.their_next_balances(channel), 1) > cap_sats(
+        channel
+    )
+
+
+def _fee_sats(channel: Channel, balances: Balances, more_outputs: int = 0) -> int:
+    outputs = len(untrimmed(balances, terms_of(channel).theirs.limits.dust_sats))
+    return balances.feerate * _weight(outputs + more_outputs) // 1000
 
 
 # Where we fund.

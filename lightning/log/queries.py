@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 
-from lightning.log import capacity, receiving, sizes
+from lightning.log import capacity, fee_rates, receiving, sizes
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Fail, Paying, Payment, Settle, Stage, State
 from lightning.log.steps import End
@@ -66,16 +66,14 @@ def is_usable(channel: Channel) -> bool:
 
 def spendable_msat(channel: Channel) -> int:
     """Return the largest HTLC that we can add, once the channel has a free slot and may be signed."""
-    if not is_usable(channel) or capacity.is_rate_high(
-        channel, balances := capacity.their_next_balances(channel)
-    ):
+    if not is_usable(channel) or fee_rates.is_high(channel):
         return 0
-    return capacity.largest_htlc_msat(terms_of(channel), balances, by_us=True)
+    return capacity.largest_htlc_msat(terms_of(channel), capacity.their_next_balances(channel), by_us=True)
 
 
 def receivable_msat(channel: Channel) -> int:
     """Return the largest HTLC that a peer which follows BOLT 2 can add, once it has a free slot."""
-    if not is_usable(channel):
+    if not is_usable(channel) or fee_rates.is_full(channel):
         return 0
     return capacity.largest_htlc_msat(terms_of(channel), capacity.their_next_balances(channel), by_us=False)
 

@@ -248,6 +248,10 @@ class BoltPeer:
         assert not self._their_script
         self.received.append(add)
 
+    def _on_UpdateFee(self, update):
+        assert not self.terms.we_fund
+        self.received.append(update)
+
     def _remove(self, update, result):
         index, added = self._adds[update.id]
         assert index < self.local.sent

@@ -208,7 +208,7 @@ class Peer:
         adds = [update.htlc for update in (*its, *our) if isinstance(update, Add)]
         htlcs = tuple(htlc for htlc in adds if (htlc.is_ours, htlc.id) not in removed)
         paid = [htlc for htlc in adds if isinstance(removed.get((htlc.is_ours, htlc.id)), Settle)]
-        rates = [update.feerate for update in its if isinstance(update, SetFee)]
+        rates = [update.feerate for update in (*its, *our) if isinstance(update, SetFee)]
         ours = proposal.sats * 1000 - proposal.push_msat if proposal.we_fund else proposal.push_msat
         ours += sum(-htlc.msat if htlc.is_ours else htlc.msat for htlc in paid)
         ours -= sum(htlc.msat for htlc in htlcs if htlc.is_ours)

@@ -163,6 +163,8 @@ class Cluster(Nodes):
 
     faults = None
     answers_pings = True
+    feerate = 1_000
+    """The rate of the recent blocks that members see, in sat per 1,000 weight."""
     rules = RULES
     """With 3, members do not say that they know version 4, and the log takes 2 and 3 when it needs them."""
 
@@ -423,7 +425,7 @@ class Cluster(Nodes):
             WalletCoin(c.outpoint.txid, c.outpoint.vout, c.amount_sats, c.path.branch, c.path.index)
             for c in coins
         ]
-        claiming.see(Sight(chain.tip, 1_000, traces, seen), self.now)
+        claiming.see(Sight(chain.tip, self.feerate, traces, seen), self.now)
         on_chain = WalletOnChain(
             self.balance_sats(),
             {coin.outpoint: CoinFacts(1, 0) for coin in coins},

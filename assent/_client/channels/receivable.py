@@ -22,6 +22,7 @@ _ONLY_IF_SHORT = {
     ChannelWarningCode.OPENING,
     ChannelWarningCode.CLOSING,
     ChannelWarningCode.BUSY,
+    ChannelWarningCode.HIGH_FEE,
 }
 """The warnings that do not concern an invoice which the channels can take."""
 

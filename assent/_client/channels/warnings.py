@@ -37,6 +37,7 @@ class ChannelWarningCode(StrEnum):
     DISABLED = "disabled"
     BUSY = "busy"
     FROZEN = "frozen"
+    HIGH_FEE = "high-fee"
 
 
 class ChannelWarning(Struct, frozen=True):

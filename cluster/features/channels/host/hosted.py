@@ -28,6 +28,7 @@ from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
 from lightning.log.closing_duty import Reason, reason_to_close
+from lightning.log.fee_rates import excess
 from lightning.log.queries import is_usable
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Proposal, Stage
@@ -62,6 +63,8 @@ class WalletParts:
     wants_upgrade: bool = False
     on_failed: Callable[[bytes, Htlc, bytes, int], None] = lambda channel, htlc, reason, code: None
     """Gets a peer's reason or code for failing an HTLC of ours."""
+    admits: Callable[[Hosted, Talk], bool] = lambda hosted, talk: True
+    """Says whether the commitment that is a peer's next message may be taken now."""
 
     def reserved(self) -> list[Proposal]:
         """Return the proposals that may still enter the log. Their books and key indexes are not free."""
@@ -256,7 +259,8 @@ class Hosted:
             is_resumed=talk is not None and talk.is_live,
             is_halted=(talk is not None and talk.trouble is not None)
             or self.is_outdated
-            or not self.has_book,
+            or not self.has_book
+            or excess(self.channel) is not None,
             is_ending=self._is_closing,
             is_spent=view is not None and view.closing_height > 0,
             lacks_members=bool(self.awaited),

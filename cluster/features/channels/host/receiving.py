@@ -6,18 +6,21 @@ A decision is final only in the log, so one that a restart loses is made again.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.troubles import Trouble
-from lightning.log import capacity, queries
+from cluster.features.channels.host.updates import htlc_of
+from lightning.log import capacity, fee_rates, queries
 from lightning.log.receiving import blocks_needed, channels_at_stake
-from lightning.log.state import InvoiceLock, State
+from lightning.log.state import Add, InvoiceLock, State
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
+from lightning.log.validator import known_channel
 from lightning.onion.codes import Code
 from lightning.onion.failures import seal_failure, unknown_payment
 from lightning.onion.receiving import Arrived, peel_add
@@ -36,6 +39,9 @@ _LACK_OF_ROOM = Tag.DUST, Tag.HTLC_COUNT
 _Key = tuple[bytes, int]
 """A channel's id and an HTLC's id."""
 
+_Payment = tuple[bytes, bytes, int]
+"""The hash, secret and total that the parts of one payment share."""
+
 
 class Failure(NamedTuple):
     """How an HTLC is failed: with an encrypted `reason`, or else as malformed with `code`."""
@@ -51,12 +57,31 @@ class _Part(NamedTuple):
     since_ms: int
 
 
+def _payment_of(part: _Part) -> _Payment:
+    return part.htlc.payment_hash, part.arrived.payment_secret, part.arrived.total_msat
+
+
+def _payments(found: Iterable[_Part | Failure]) -> list[list[_Part]]:
+    """Group the parts. A stranger's HTLC with an invoice's hash lacks its secret, and so spoils no payment."""
+    payments: dict[_Payment, list[_Part]] = {}
+    for part in found:
+        if isinstance(part, _Part):
+            payments.setdefault(_payment_of(part), []).append(part)
+    return list(payments.values())
+
+
+def _is_whole(parts: Sequence[_Part]) -> bool:
+    return sum(part.arrived.msat for part in parts) >= parts[0].arrived.total_msat
+
+
 class Receiver:
     """The decisions on the HTLCs that are neither accepted nor failed in the log."""
 
     def __init__(self, wallet: WalletParts, invoices: Invoices) -> None:
         self._wallet, self._invoices = wallet, invoices
         self._open: dict[_Key, _Part | Failure] = {}
+        self._peeled: dict[bytes, dict[Htlc, _Part | None]] = {}
+        """By channel, what `_coming` last found. None stands for an HTLC that pays no invoice."""
 
     def failures(self, channel_id: bytes) -> dict[int, Failure]:
         """Return, by HTLC id, what the last `decide` wants a channel's next `sign` to fail."""
@@ -75,7 +100,7 @@ class Receiver:
             return
         tip, paying = self._fresh_tip(), {}
         at_stake, covered = channels_at_stake(entry.state.accepted), self._wallet.members.channels_covered()
-        for parts in self._payments():
+        for parts in _payments(self._open.values()):
             if (accept := self._judge(entry.state, parts, tip)) is None:
                 continue
             more = {part.key[0] for part in parts if not capacity.is_small(part.htlc.msat)}
@@ -91,8 +116,55 @@ class Receiver:
             else:
                 self._reject(paying[accept], tip)
 
-    def _read(self, channel_id: bytes, htlc: Htlc) -> _Part | Failure:
-        context, add = self._wallet.context, self._wallet.onions.add_of(channel_id, htlc)
+    def expected(self, hosted: Hosted) -> Iterator[bytes]:
+        """Yield the hashes of the invoices that we would accept, were the channel's new HTLCs irrevocable."""
+        for parts in _payments(self._coming(hosted)):
+            if self._would_accept(parts if _is_whole(parts) else self._all_parts(_payment_of(parts[0]))):
+                yield parts[0].htlc.payment_hash
+
+    def _coming(self, hosted: Hosted) -> list[_Part]:
+        """Return the parts for invoices among a channel's HTLCs that are unread, unsigned or still revocable."""
+        channel, talk, known = hosted.logged, hosted.talk, self._peeled.pop(hosted.id, {})
+        if channel is None or talk is None:
+            return []
+        unread = (message for message in talk.inbox if isinstance(message, wire.UpdateAddHtlc))
+        adds = {htlc_of(add): add for add in (*talk.adds, *unread)[:MAX_HTLCS]}
+        logged = (update.htlc for update in (*channel.returned, *channel.taken) if isinstance(update, Add))
+        peeled = self._peeled[hosted.id] = {
+            htlc: known[htlc] if htlc in known else self._invoice_part(hosted.id, htlc, adds.get(htlc))
+            for htlc in (*logged, *adds)
+        }
+        return [part for part in peeled.values() if part is not None]
+
+    def _invoice_part(self, channel_id: bytes, htlc: Htlc, add: wire.UpdateAddHtlc | None) -> _Part | None:
+        part = self._read(channel_id, htlc, add)
+        return part if isinstance(part, _Part) and self._payable(self._wallet.records.state, part) else None
+
+    def _all_parts(self, payment: _Payment) -> list[_Part]:
+        """Return the held and the coming parts of a payment in all channels."""
+        channels, found = self._wallet.channels, [*self._open.values()]
+        for key, peeled in list(self._peeled.items()):
+            if key in channels and any(htlc.payment_hash == payment[0] for htlc in peeled):
+                found += self._coming(channels[key])
+        parts = {part.key: part for part in found if isinstance(part, _Part) and part.key[0] in channels}
+        return [part for part in parts.values() if _payment_of(part) == payment]
+
+    def _would_accept(self, parts: Sequence[_Part]) -> bool:
+        state, tip = self._wallet.records.state, self._fresh_tip()
+        if self._safe_lock(state, parts, tip) is None or not self._is_ready(state, parts, tip):
+            return False
+        at_stake, dust_msat = set(), Counter[bytes]()
+        for part in parts:
+            if capacity.is_small(part.htlc.msat):
+                dust_msat[part.key[0]] += part.htlc.msat
+            else:
+                at_stake.add(part.key[0])
+        return len(at_stake) <= (self._wallet.members.channels_covered() or 0) and all(
+            msat <= capacity.dust_cap_msat(known_channel(state, key)) for key, msat in dust_msat.items()
+        )
+
+    def _read(self, channel_id: bytes, htlc: Htlc, add: wire.UpdateAddHtlc | None = None) -> _Part | Failure:
+        context, add = self._wallet.context, add or self._wallet.onions.add_of(channel_id, htlc)
         if add is None or context.key is None:
             return Failure(code=queries.INVALID_ONION_KEY)
         match peel_add(context.key, add):
@@ -103,15 +175,6 @@ class Receiver:
             case malformed:
                 return Failure(code=malformed.code)
 
-    def _payments(self) -> list[list[_Part]]:
-        """Group the parts. A stranger's HTLC with an invoice's hash lacks its secret, and so spoils no payment."""
-        payments: dict[tuple[bytes, bytes, int], list[_Part]] = {}
-        for part in self._open.values():
-            if isinstance(part, _Part):
-                same = part.htlc.payment_hash, part.arrived.payment_secret, part.arrived.total_msat
-                payments.setdefault(same, []).append(part)
-        return list(payments.values())
-
     def _fresh_tip(self) -> int:
         """Return the height of the chain, or 0 if too few members see it to open a preimage."""
         members = self._wallet.members
@@ -119,21 +182,34 @@ class Receiver:
         return members.tip() if seeing >= self._wallet.group.t else 0
 
     def _judge(self, state: State, parts: Sequence[_Part], tip: int) -> Accept | None:
-        wallet, lock = self._wallet, self._payable(state, parts[0])
-        least_expiry = tip + blocks_needed(wallet.group) + MARGIN_BLOCKS
-        channels = [wallet.channels[channel_id] for channel_id in {part.key[0] for part in parts}]
-        is_whole = sum(part.arrived.msat for part in parts) >= parts[0].arrived.total_msat
-        is_unsafe = any(part.htlc.expiry < least_expiry for part in parts) or any(
-            each.is_ending for each in channels
-        )
-        if lock is None or is_unsafe or len(parts) > MAX_HTLCS:
+        if (lock := self._safe_lock(state, parts, tip)) is None:
             self._reject(parts, tip)
-        # An accepted HTLC whose peer stays away would force a close, so its peer must be there.
-        elif is_whole and tip and all(hosted.is_talking for hosted in channels):
+        elif self._is_ready(state, parts, tip):
             return Accept(lock, tuple(part.key for part in parts))
         else:
             self._hold(parts)
         return None
+
+    def _safe_lock(self, state: State, parts: Sequence[_Part], tip: int) -> InvoiceLock | None:
+        """Return the lock of the invoice that these parts pay, or None if they must fail."""
+        wallet = self._wallet
+        least_expiry = tip + blocks_needed(wallet.group) + MARGIN_BLOCKS
+        is_unsafe = any(part.htlc.expiry < least_expiry for part in parts) or any(
+            wallet.channels[channel_id].is_ending for channel_id in {part.key[0] for part in parts}
+        )
+        return None if is_unsafe or len(parts) > MAX_HTLCS else self._payable(state, parts[0])
+
+    def _is_ready(self, state: State, parts: Sequence[_Part], tip: int) -> bool:
+        """Return True if the parts are complete and can be settled. An accepted HTLC that is not forces a close."""
+        return (
+            _is_whole(parts)
+            and tip > 0
+            and all(self._can_settle(state, key) for key in {part.key[0] for part in parts})
+        )
+
+    def _can_settle(self, state: State, channel_id: bytes) -> bool:
+        is_talking = self._wallet.channels[channel_id].is_talking
+        return is_talking and fee_rates.excess(known_channel(state, channel_id)) is None
 
     def _payable(self, state: State, part: _Part) -> InvoiceLock | None:
         """Return the lock of the invoice that a part pays, unless that is unknown, not open or for another sum."""

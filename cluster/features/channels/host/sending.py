@@ -17,7 +17,7 @@ from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, Trouble, 
 from lightning.bolt3 import shachain
 from lightning.log import queries
 from lightning.log.sessions import terms_of
-from lightning.log.state import Add, Channel, Fail, Settle, Stage
+from lightning.log.state import Add, Channel, Fail, SetFee, Settle, Stage
 from lightning.log.updates import live_balances
 from lightning.log.validator import known_channel
 from lightning.terms import Htlc
@@ -122,6 +122,8 @@ def _updates(hosted: Hosted, channel: Channel, wire_id: bytes) -> Job[list[Messa
             case Add(htlc=htlc):
                 head = wire_id, htlc.id, htlc.msat, htlc.payment_hash, htlc.expiry
                 messages.append(wire.UpdateAddHtlc(*head, onions.onion(hosted.id, htlc.id)))
+            case SetFee(feerate=feerate):
+                messages.append(wire.UpdateFee(wire_id, feerate))
             case Settle(id=htlc_id):
                 preimage = yield from _preimage(hosted, theirs[htlc_id])
                 messages.append(wire.UpdateFulfillHtlc(wire_id, htlc_id, preimage))

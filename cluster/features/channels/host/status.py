@@ -17,6 +17,7 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
 from lightning.log.capacity import is_small
 from lightning.log.closing_duty import Reason
+from lightning.log.fee_rates import excess
 from lightning.log.queries import receivable_msat
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
@@ -187,7 +188,14 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
         return None
     # One failure is usually mended by other signers within a second.
     failure = workers.main.trouble if workers.main.failures > 1 else None
-    return talk.trouble or failure or peer_trouble(hosted, talk) or talk.warning
+    return talk.trouble or failure or _above_cap(hosted) or peer_trouble(hosted, talk) or talk.warning
+
+
+def _above_cap(hosted: Hosted) -> Refusal | None:
+    if (refusal := excess(hosted.channel)) is None:
+        return None
+    advice = f"the channel waits for a lower rate, so ask the peer's owner, or close it {WITH_FORCE}"
+    return Refusal(Trouble.FEE_CAP, f"{refusal.reason}; {advice}")
 
 
 def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:

@@ -52,6 +52,8 @@ class Trouble(StrEnum):
     NO_CHANNEL = "channel-none"
     NO_COINS = "channel-no-coins"
     UNKNOWN_INVOICE = "invoice-unknown"
+    FEE_CAP = "channel-fee-cap"
+    """The peer's commitment would pay a fee that members do not sign."""
     ENTRY_FULL = "channel-entry-full"
     MEMBERS_ASLEEP = "members-asleep"
     MEMBER_FAULT = "member-fault"

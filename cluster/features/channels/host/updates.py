@@ -68,11 +68,19 @@ def take_update(talk: Talk, message: wire.UpdateAddHtlc | wire.UpdateFee) -> Non
         return
     if len(talk.adds) == MAX_HTLCS:
         raise Violation(f"the peer added more than {MAX_HTLCS} HTLCs at once")
-    onion_hash = sha256(message.onion).digest()
-    _append(
-        talk, Add(Htlc(False, message.id, message.msat, message.payment_hash, message.expiry, onion_hash))
-    )
+    _append(talk, Add(htlc_of(message)))
     talk.adds.append(message)
+
+
+def htlc_of(add: wire.UpdateAddHtlc) -> Htlc:
+    """Return the HTLC that a message of the peer adds."""
+    return Htlc(False, add.id, add.msat, add.payment_hash, add.expiry, sha256(add.onion).digest())
+
+
+def is_paced(hosted: Hosted, talk: Talk) -> bool:
+    """Return True if the peer's next message is a commitment that must wait, because it pays nothing."""
+    is_next = talk.is_live and bool(talk.inbox) and isinstance(talk.inbox[0], wire.CommitmentSigned)
+    return is_next and not hosted.wallet.admits(hosted, talk)
 
 
 def take_removal(hosted: Hosted, talk: Talk, message: Removal) -> None:
@@ -129,7 +137,9 @@ def revocation_due(hosted: Hosted, talk: Talk) -> Action | None:
         hosted.wallet.context,
         wire.CommitmentSigned | wire.UpdateAddHtlc | wire.UpdateFee | Removal,
     )
-    if talk.revoked is None or (talk.inbox and isinstance(talk.inbox[0], riders)):
+    if talk.revoked is None or (
+        talk.inbox and isinstance(talk.inbox[0], riders) and not is_paced(hosted, talk)
+    ):
         return None
     if not talk.inbox and context.now_ms < talk.enter_revoked_at_ms:
         context.wake_by(talk.enter_revoked_at_ms)

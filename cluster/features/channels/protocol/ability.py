@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
-from lightning.log import capacity, queries
+from lightning.log import capacity, fee_rates, queries
 from lightning.log.closing_duty import book_warning
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Stage
@@ -51,6 +51,7 @@ class Limit(StrEnum):
     DISABLED = "disabled"
     BUSY = "busy"
     FROZEN = "frozen"
+    HIGH_FEE = "high-fee"
 
 
 class Hindrance(Struct, frozen=True):
@@ -219,6 +220,8 @@ def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFa
     if condition is Condition.READY and facts.silence is not None:
         why, _, do = one_line(facts.silence.reason).partition("; ")
         yield Hindrance(Condition.MEMBERS_ASLEEP, why, do)
+    if condition is Condition.READY and fee_rates.is_high(channel):
+        yield high_fee(channel)
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
     if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
@@ -226,6 +229,17 @@ def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFa
     ):
         why, _, do = line.rpartition("; ")
         yield Hindrance(Limit.BOOK_LOW, why, do)
+
+
+def high_fee(channel: Channel) -> Hindrance:
+    """Return the hindrance of a channel whose funding peer has set a rate above `commitment_rate`."""
+    rate, most = channel.ours[-1].balances.feerate / 250, channel.proposal.bounds.max_feerate / 250
+    left = "can neither pay nor be paid" if fee_rates.is_full(channel) else "can be paid but cannot pay"
+    return Hindrance(
+        Limit.HIGH_FEE,
+        f"the peer's fee rate of {rate:,g} sat/vB is above the channel's commitment_rate of {most:,g}, so it {left}",
+        "wait until the peer lowers it, or open another channel",
+    )
 
 
 def _reorganised(taken_height: int, height: int) -> Hindrance:

@@ -7,10 +7,16 @@ from collections.abc import Iterable, Sequence
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.ability import Condition, ability_of, condition_of, sending_range_msat
+from cluster.features.channels.protocol.ability import (
+    Condition,
+    ability_of,
+    condition_of,
+    high_fee,
+    sending_range_msat,
+)
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Quote
 from lightning.invoices import Payable, read_payable
-from lightning.log import queries
+from lightning.log import fee_rates, queries
 from lightning.log.state import Channel, State
 from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
@@ -87,6 +93,8 @@ def plan(
     graph, channels = wallet.context.graph, open_channels(wallet, state)
     if not channels:
         raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel; open one first")
+    if all(map(fee_rates.is_high, channels)):
+        raise Refusal(PayTrouble.NO_CAPACITY, high_fee(channels[0]).line)
     try:
         return find_routes(graph, wish, hops, failed)
     except NoRoute as now:
