@@ -116,7 +116,7 @@ def _talking(talk: Talk, action: Action) -> Job[None]:
 def _reading_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not talk.inbox or (isinstance(talk.inbox[0], wire.CommitmentSigned) and hosted.awaited):
         return None
-    return partial(_read, hosted, talk, talk.inbox[0])
+    return None if updates.is_paced(hosted, talk) else partial(_read, hosted, talk, talk.inbox[0])
 
 
 def _read(hosted: Hosted, talk: Talk, message: Message) -> Job[None]:

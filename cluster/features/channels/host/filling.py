@@ -9,6 +9,7 @@ from hashlib import sha256
 from msgspec.structs import replace
 
 from cluster.features.channels.host import signing
+from cluster.features.channels.host.fee_following import FeeFollower
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.htlcs import Outgoing, PayerSide
@@ -16,33 +17,41 @@ from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.receiving import Failure, Receiver
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.host.upgrading import check_upgradable
-from lightning.log import queries
-from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, State
+from lightning.log import fee_rates, queries
+from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, SetFee, State
 from lightning.log.steps import Sign, Take, Upgrade
 from lightning.log.validator import known_channel
 from lightning.terms import Htlc
 from lightning.values import Refusal
 
 
-def fill(wallet: WalletParts, receiver: Receiver, payer: PayerSide, entry: NextEntry) -> None:
+def fill(
+    wallet: WalletParts, receiver: Receiver, payer: PayerSide, fees: FeeFollower, entry: NextEntry
+) -> None:
     """Complete an entry that has the steps for which jobs wait."""
     if wallet.wants_upgrade and entry.state.rules < PAYMENT_RULES:
         with suppress(Refusal):
             check_upgradable(wallet)
             entry.add(Upgrade(PAYMENT_RULES))
     signable, outgoing = _signable(wallet, entry), list[Outgoing]()
+    rates = fees.updates(entry.state)
     if entry.state.rules >= PAYMENT_RULES:
         facts = htlc_facts(wallet, entry.state)
         if entry.steps or facts or wallet.preimages.is_overdue:
             entry.add_each(wallet.preimages.steps(entry.state))
         entry.add_each(facts)
         receiver.decide(entry)
-        usable = [known_channel(entry.state, hosted.id) for hosted in signable if hosted.takes_htlcs]
+        usable = [
+            known_channel(entry.state, hosted.id)
+            for hosted in signable
+            if hosted.takes_htlcs and hosted.id not in rates
+        ]
         outgoing += payer.fill(entry, usable)
     for hosted in signable:
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
-        for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds):
+        for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds, rates.get(hosted.id)):
             payer.dropped(htlc, refusal)
+    fees.note_signed(entry.state, rates)
 
 
 def _signable(wallet: WalletParts, entry: NextEntry) -> list[Hosted]:
@@ -68,7 +77,11 @@ def _waits(hosted: Hosted, state: State, *, is_taking: bool) -> bool:
 
 
 def _sign(
-    hosted: Hosted, entry: NextEntry, failures: Mapping[int, Failure], outgoing: Sequence[Outgoing]
+    hosted: Hosted,
+    entry: NextEntry,
+    failures: Mapping[int, Failure],
+    outgoing: Sequence[Outgoing],
+    rate: SetFee | None,
 ) -> list[tuple[Outgoing, Refusal]]:
     """Add a channel's `sign` if it would bring the peer anything new. Return the HTLCs that it leaves out."""
     channel = known_channel(entry.state, hosted.id)
@@ -77,7 +90,9 @@ def _sign(
         bare = Sign(hosted.id, queries.fails_due(channel), point)
     else:
         fails = (Fail(htlc_id, failure.code) for htlc_id, failure in failures.items())
-        bare = Sign(hosted.id, (*queries.settles_due(entry.state, channel), *fails), point)
+        bare = Sign(
+            hosted.id, (*queries.settles_due(entry.state, channel), *fails, *([rate] if rate else ())), point
+        )
     kept, dropped = _add_sign(hosted, entry, bare, outgoing)
     if (signed := known_channel(entry.state, hosted.id)).theirs != channel.theirs:
         onions = {htlc_id: htlc.onion for htlc_id, htlc in enumerate(kept, channel.our_next_htlc_id)}
@@ -111,7 +126,9 @@ def _add_sign(
             entry.add(_with_adds(channel, bare, kept))
     except Refusal as refusal:
         # Our own updates follow from the state, so the peer's have made its commitment invalid.
-        if refusal.tag != Trouble.ENTRY_FULL and (talk := hosted.talk) is not None:
+        # A fee above the cap only waits, since a later rate replaces it.
+        may_pass = refusal.tag == Trouble.ENTRY_FULL or fee_rates.excess(channel) is not None
+        if not may_pass and (talk := hosted.talk) is not None:
             talk.refuse(refusal)
     return kept, dropped
 

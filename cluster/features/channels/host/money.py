@@ -5,12 +5,14 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.features.channels.host import filling
+from cluster.features.channels.host.fee_following import FeeFollower
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import PayerSide
 from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
@@ -43,6 +45,7 @@ class Money:
         self.hints = Hints(wallet)
         self._invoices = Invoices(wallet, self.hints)
         self._receiver = Receiver(wallet, self._invoices)
+        self._fees = FeeFollower(wallet)
         self.settlements = Settlements(wallet)
         self._refill_at_ms = 0
         self._has_run = False
@@ -51,6 +54,7 @@ class Money:
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
         wallet.on_failed = payer.failed
+        wallet.admits = Probes(wallet, self._receiver).admits
 
     @property
     def is_busy(self) -> bool:
@@ -86,6 +90,7 @@ class Money:
         for preimage in report.preimages:
             self._wallet.preimages.learn(preimage)
         self.payer.take_report(member, report)
+        self._fees.review()
         if any(fact.htlc is not None for fact, _ in report.facts):
             self._wallet.log.wake()
 
@@ -125,7 +130,7 @@ class Money:
         return records.is_upgrading
 
     def _fill(self, entry: NextEntry) -> None:
-        filling.fill(self._wallet, self._receiver, self.payer, entry)
+        filling.fill(self._wallet, self._receiver, self.payer, self._fees, entry)
 
     def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
         self._wallet.onions.tidy(self._wallet.records.state)
