@@ -21,6 +21,16 @@ def shachain_secrets(last: SecretScalar, bits: int) -> Iterator[SecretScalar]:
     yield last
 
 
+def shachain_secret(last: SecretScalar, bits: int, number: int) -> SecretScalar:
+    """Return the secret of commitment `number`, for the caller to wipe, given that of commitment 2**bits - 1."""
+    secret = last._copy()
+    for bit in reversed(range(bits)):
+        if not number >> bit & 1:
+            parent, secret = secret, _flip_and_hash(secret, bit)
+            parent.wipe()
+    return secret
+
+
 def _flip_and_hash(secret: SecretScalar, bit: int) -> SecretScalar:
     flipped = secret.masked((1 << bit).to_bytes(32, "little"))
     digest = sha256(ffi.buffer(flipped._live())).digest()

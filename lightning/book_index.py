@@ -1,8 +1,8 @@
 """Verifies a book piece by piece, and reads it without holding it in memory.
 
 The locks are taken in blocks of 256, and the **index** is the Merkle root of each block. The index is checked against
-the root that the dealer signed, and each block against the index whenever it is read. So no step takes more than a few
-milliseconds, whatever the size of the book.
+the root that the dealer signed, and each block against the index whenever it is read. Memory holds only the tree
+above the blocks, a 500th of the file.
 """
 
 from __future__ import annotations
@@ -16,19 +16,24 @@ from lightning.book import (
     Lock,
     ProvenLock,
     Purpose,
-    leaf_hash,
     leaf_position,
-    lock_label,
-    node_hash,
 )
-from lightning.dealing import MAGIC, MAX_HEAD_SIZE, Book, read_header
+from lightning.dealing import (
+    BLOCK_BYTES,
+    BLOCK_LOCKS,
+    MAGIC,
+    MAX_HEAD_SIZE,
+    Book,
+    lock_levels,
+    merkle_branch,
+    merkle_levels,
+    read_header,
+)
 from lightning.values import Refusal
 
-_BLOCK_LOCKS = 256
-_BLOCK_BYTES = _BLOCK_LOCKS * LOCK_SIZE
 _AGAIN = "upload it again, or deal a new book"
 
-Levels = list[list[bytes]]
+Levels = list[bytes]
 
 
 def locks_size(header: BookHeader) -> int:
@@ -36,9 +41,9 @@ def locks_size(header: BookHeader) -> int:
     return 2 * LOCK_SIZE << header.bits
 
 
-def without_index(data: bytes, header: BookHeader) -> bytes:
-    """Return a book as it was dealt, from a file that may have a host's index at its end."""
-    return data[: _first_lock(data) + locks_size(header)]
+def dealt_size(head: bytes, header: BookHeader) -> int:
+    """Return the size of the file that starts with `head`, without the index that a host appends."""
+    return _first_lock(head) + locks_size(header)
 
 
 def _first_lock(head: bytes) -> int:
@@ -46,22 +51,8 @@ def _first_lock(head: bytes) -> int:
     return start + int.from_bytes(head[len(MAGIC) : start])
 
 
-def _levels(leaves: list[bytes]) -> Levels:
-    levels = [leaves]
-    while len(below := levels[-1]) > 1:
-        levels.append([node_hash(below[left] + below[left + 1]) for left in range(0, len(below), 2)])
-    return levels
-
-
-def _branch(levels: Levels, position: int) -> tuple[bytes, ...]:
-    return tuple(level[position >> height ^ 1] for height, level in enumerate(levels[:-1]))
-
-
 def _block_levels(key: bytes, header: BookHeader, block: int, data: bytes) -> Levels:
-    purpose, first = divmod(block * _BLOCK_LOCKS, 1 << header.bits)
-    labels = (lock_label(key, Purpose(purpose), header.id, first + place) for place in range(_BLOCK_LOCKS))
-    locks = (data[start : start + LOCK_SIZE] for start in range(0, _BLOCK_BYTES, LOCK_SIZE))
-    return _levels(list(map(leaf_hash, labels, locks)))
+    return lock_levels(key, header.id, header.bits, block * BLOCK_LOCKS, data[:BLOCK_BYTES])
 
 
 class Indexer:
@@ -73,7 +64,7 @@ class Indexer:
         """The number of bytes taken so far."""
         self._full_size: int | None = None
         self._rest = b""
-        self._roots: list[bytes] = []
+        self._roots = bytearray()
 
     def add(self, piece: bytes) -> bytes | None:
         """Take the next piece, and return the index if it was the last. Raise Refusal if the book is not valid."""
@@ -88,14 +79,15 @@ class Indexer:
             self._full_size, self._rest = start + locks_size(self.header), self._rest[start:]
         if self.size > self._full_size:
             raise Refusal(BOOK_TAG, f"the book has more than its {self._full_size:,} bytes; {_AGAIN}")
-        while len(self._rest) >= _BLOCK_BYTES:
-            self._roots += _block_levels(self._key, self.header, len(self._roots), self._rest)[-1]
-            self._rest = self._rest[_BLOCK_BYTES:]
+        while len(self._rest) >= BLOCK_BYTES:
+            self._roots += _block_levels(self._key, self.header, len(self._roots) // 32, self._rest)[-1]
+            self._rest = self._rest[BLOCK_BYTES:]
         if self.size < self._full_size:
             return None
-        if _levels(self._roots)[-1] != [self.header.root]:
-            raise Refusal(BOOK_TAG, f"the book's locks are not those that its dealer signed; {_AGAIN}")
-        return b"".join(self._roots)
+        if merkle_levels(index := bytes(self._roots))[-1] != self.header.root:
+            advice = "copy it again from the dealer, or deal a new book"
+            raise Refusal(BOOK_TAG, f"the book's locks are not those that its dealer signed; {advice}")
+        return index
 
 
 class IndexedBook(Book):
@@ -112,10 +104,10 @@ class IndexedBook(Book):
         """The size of the book's own file."""
         self.is_damaged = False
         self._cached: dict[Purpose, tuple[int, bytes, Levels]] = {}
-        index_size = 32 * locks_size(self.header) // _BLOCK_BYTES
+        index_size = 32 * locks_size(self.header) // BLOCK_BYTES
         index = read_at(self.size, index_size)
-        self._upper = _levels([index[start : start + 32] for start in range(0, index_size, 32)])
-        if self._upper[-1] != [self.header.root]:
+        self._upper = merkle_levels(index)
+        if len(index) != index_size or self._upper[-1] != self.header.root:
             raise self._damaged()
 
     def lock(self, purpose: Purpose, number: int) -> Lock:
@@ -124,17 +116,17 @@ class IndexedBook(Book):
 
     def proven(self, purpose: Purpose, number: int) -> ProvenLock:
         """Return a lock with its Merkle branch. Raise Refusal as `lock` does."""
-        block, place = divmod(leaf_position(self.header.bits, purpose, number), _BLOCK_LOCKS)
+        block, place = divmod(leaf_position(self.header.bits, purpose, number), BLOCK_LOCKS)
         if purpose not in self._cached or self._cached[purpose][0] != block:
             self._cached[purpose] = block, *self._read_block(block)
         _, data, levels = self._cached[purpose]
         lock = Lock(number, data[place * LOCK_SIZE : (place + 1) * LOCK_SIZE])
-        return ProvenLock(lock, _branch(levels, place) + _branch(self._upper, block))
+        return ProvenLock(lock, merkle_branch(levels, place) + merkle_branch(self._upper, block))
 
     def _read_block(self, block: int) -> tuple[bytes, Levels]:
-        data = self._read_at(self._start + block * _BLOCK_BYTES, _BLOCK_BYTES)
+        data = self._read_at(self._start + block * BLOCK_BYTES, BLOCK_BYTES)
         levels = _block_levels(self._key, self.header, block, data)
-        if levels[-1] != [self._upper[0][block]]:
+        if levels[-1] != self._upper[0][32 * block : 32 * (block + 1)]:
             raise self._damaged()
         return data, levels
 

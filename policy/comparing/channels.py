@@ -68,4 +68,5 @@ _PARTS: tuple[Callable[[ChannelRule, ChannelRule], bool], ...] = (
         new.payments.fee_sats <= old.payments.fee_sats and new.payments.fee_share <= old.payments.fee_share
     ),
     lambda new, old: new.payments.blocks <= old.payments.blocks,
+    lambda new, old: new.book_bits <= old.book_bits,
 )

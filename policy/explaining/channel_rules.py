@@ -43,6 +43,9 @@ AT_THE_VERDICT = {
         "The dealer signed the book for this wallet and network, and each lock is the book's for its use and number.",
         "deal a new book with `assent channel deal`",
     ),
+    "policy-channel-book-bits": Rule(
+        "A book has at most `book_bits` bits.", "deal a smaller book, or raise `channels.book_bits`"
+    ),
     "policy-funding-max": Rule("A channel holds at most `max`.", "open a smaller channel, or raise `channels.max`"),
     "policy-channel-total": Rule(
         "All channels together hold at most `total`, whoever funds them. On mainnet the profile must have that key.",

@@ -10,6 +10,7 @@ from policy.profile.channels import ChannelRule
 _SENTENCES = (
     "Books may be dealt by: {dealers}. A dealer that is hostile while it deals can take the channels that it dealt. "
     "No outsider has reviewed the cryptography of channels.",
+    "A book has at most {book_bits} bits, which bounds what this node stores for its channel.",
     "A channel holds at most {max}, and this wallet funds at most {funding}.",
     "The cap on the sum of all channels is {total}. On mainnet, no channel opens without one.",
     "Except for one channel's size, this node counts its part of each cap: all in a 2-of-3, two thirds in a 3-of-4.",
@@ -25,6 +26,7 @@ _SENTENCES = (
 _KEYS = (
     ("dealers", "the roster names of the devices that may deal books, each with the most that its channels may hold",
      "required: `{laptop: 0.5btc}`"),
+    ("book_bits", "the largest book, 9 to 24; a member stores up to 2^bits commitments for its channel", ""),
     ("max", "the most for one channel, whoever funds it", "required: `0.16btc`"),
     ("total", "the most for all channels together, whoever funds them", "none, which on mainnet allows no channel"),
     ("funding", "the budget for the channels that we fund", "required: `{window: 7d, sum: 0.5btc}`"),

@@ -57,6 +57,7 @@ class Opening(Struct, frozen=True):
     max_delay: int
     max_reserve_sats: int
     max_feerate: int
+    book_bits: int
 
 
 class Standing(Struct, frozen=True):
@@ -102,6 +103,9 @@ def opening_violations(profile: Profile | None, opening: Opening, standing: Stan
         if opening.sats > rule.max_sats:
             text = f"a channel of {sats(opening.sats)} is above the maximum of {sats(rule.max_sats)}"
             yield Violation(tags.FUNDING_MAX, f"{text}; open a smaller one, or raise channels.max")
+        if opening.book_bits > rule.book_bits:
+            text = f"the book has {opening.book_bits} bits, and channels.book_bits is {rule.book_bits}"
+            yield Violation(tags.BOOK_BITS, f"{text}; deal a smaller one, or raise that")
         yield from _dealer(rule, opening, standing)
         yield from _terms(rule, opening)
 

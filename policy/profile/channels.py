@@ -18,6 +18,8 @@ COMMITMENT_RATE, MAINNET_COMMITMENT_RATE = 10_000, 50_000
 A peer that funds follows its mempool's minimum fee above the first, and never withdraws an update that we refuse.
 """
 
+BOOK_BITS = 18
+
 Names = frozenset[str] | None
 """Roster names of clients. None stands for every client."""
 
@@ -77,6 +79,7 @@ class ChannelRule:
     payments: PaymentLimits = PaymentLimits()
     total_sats: int | None = None
     line: int = field(default=0, compare=False)
+    book_bits: int = BOOK_BITS
 
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest. Later keys enter it only if they are set."""
@@ -93,6 +96,7 @@ class ChannelRule:
             ),
             *(() if limits == PaymentLimits() else ((limits.fee_sats, limits.fee_share, limits.blocks),)),
             *(() if self.total_sats is None else (("total", self.total_sats),)),
+            *(() if self.book_bits == BOOK_BITS else (("book_bits", self.book_bits),)),
         )
 
     def words(self) -> dict[str, str]:
@@ -112,6 +116,7 @@ class ChannelRule:
             "opened_by": _clients(self.opened_by),
             "closed_by": _clients(self.closed_by),
             "payments": str(self.payments),
+            "book_bits": str(self.book_bits),
         }
 
 

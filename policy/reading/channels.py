@@ -17,9 +17,10 @@ MAX_DEALERS = 16
 
 _KEYS = (
     "dealers", "max", "total", "funding", "accept", "peer_delay", "our_delay", "reserve", "commitment_rate",
-    "exit_rate", "close_fee", "opened_by", "closed_by", "payments",
+    "exit_rate", "close_fee", "opened_by", "closed_by", "payments", "book_bits",
 )  # fmt: skip
 _NODE_ID = re.compile(r"node:(0[23][0-9a-fA-F]{64})")
+_BOOK_BITS = 9, 24
 _LEAST_RATE, _MOST_RATE = 1_012, 100_000
 """The fee rates of a commitment that BOLT 3's minimum of 253 sat/kw and the validator allow."""
 
@@ -54,6 +55,7 @@ def read_channels(node: Node, base: Profile | None) -> ChannelRule:
         ),
         exit_rate=_optional(fields.get("exit_rate"), RATE, rule.exit_rate),
         close_fee_sats=_optional(fields.get("close_fee"), SATS, rule.close_fee_sats),
+        book_bits=_optional(fields.get("book_bits"), COUNT, rule.book_bits, _BOOK_BITS),
     )
 
 

@@ -208,7 +208,7 @@ def test_a_lock_that_would_not_open_stops_the_dealer(key, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"bits": 8}, {"bits": 19}, {"entropy": b"short"}, {"sign": lambda _: bytes(64)}]
+    "wrong", [{"bits": 8}, {"bits": 25}, {"entropy": b"short"}, {"sign": lambda _: bytes(64)}]
 )
 def test_dealing_refuses_invalid_arguments(key, wrong):
     with pytest.raises(ValueError):

@@ -1,14 +1,12 @@
 """`assent channel accept` against a real host and members. The host's sockets are a stub. The tests run in order."""
 
 import errno
-from functools import partial
 
 import pytest
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.channel_members import HOST
 from worlds.nested import fresh
 
-from assent._client.channels import accepting
 from cluster.errors import PeerError, Refused
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.process.peer_listener import PeerListener
@@ -45,7 +43,7 @@ def made(tmp_path_factory):
 
 @pytest.fixture
 def purse(made, monkeypatch, capsys):
-    monkeypatch.setattr(accepting, "ensure_book", partial(accepting.ensure_book, bits=MIN_BITS))
+    monkeypatch.setattr("assent._client.channels.dealing.sizes.DEFAULT_BITS", MIN_BITS)
     return Purse(*made, monkeypatch, capsys)
 
 

@@ -62,7 +62,9 @@ def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(pur
     assert f"300_000sat of ours is in transaction {view.closing_txid[::-1].hex()}" in error["text"]
 
     data, book = cluster.book_file(0)
-    BookCopies(purse.datadir, cluster.wallet.wallet_id).keep(book.header.id, data)
+    copies = BookCopies(purse.datadir, cluster.wallet.wallet_id)
+    copies.made_directory()
+    copies.path(book.header.id).write_bytes(data)
     [lost] = purse(*words)["channels"]
     assert (lost["stage"], lost["sweep_height"]) == ("closed", view.sweep_height)
     for name in cluster.node_names:

@@ -147,11 +147,11 @@ class GateWorld(PolicedWorld):
         reply = self.order(name, order)
         return reply.tag if isinstance(reply, orders.Refused) else None
 
-    def header(self, dealer="client"):
+    def header(self, dealer="client", bits=MIN_BITS):
         """Return a signed header without a book, which is all that a verdict needs."""
         identity, book_id, root = self.seats[dealer].identity, fresh(), fresh()
-        signature = identity.sign(dealer_message("regtest", self.group.key, book_id, MIN_BITS, root))
-        return BookHeader(book_id, MIN_BITS, root, identity.public, signature)
+        signature = identity.sign(dealer_message("regtest", self.group.key, book_id, bits, root))
+        return BookHeader(book_id, bits, root, identity.public, signature)
 
     def proposal(self, **changes):
         """Return a proposal of a channel that we fund, with the terms that the members wish for."""

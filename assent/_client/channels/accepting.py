@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer, parse_address
@@ -82,14 +83,16 @@ def parse_invitation(address: str, bind: str, peer: Peer | None, amount_sats: in
     return Invitation(address, bind, peer, amount_sats)
 
 
-def accept_channels(client: ClientSession, link: HostLink, invitation: Invitation) -> Accepting:
+def accept_channels(
+    client: ClientSession, link: HostLink, invitation: Invitation, size: BookSize
+) -> Accepting:
     """Have the host listen or call the peer, and deal a book if it has none. Raise ClusterError if that fails."""
     status = link.demand()
     _amount_sats(_account(link, status).rule, invitation.sats)
     check_opening(link, status)
-    needs_book(link, status, client.keys.identity().public)
+    needs_book(link, status, client.keys.identity().public, size)
     asked = _request(link, status, invitation)
-    status = ensure_book(client, link, _change(link, asked))
+    status = ensure_book(client, link, _change(link, asked), size)
     account, address = _account(link, status), "" if invitation.peer else asked.address
     rule = account.rule
     return replace(

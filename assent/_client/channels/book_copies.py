@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from assent._client.channels.dealing.files import BookFile, check_disk, finish, unfinished_book
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.files import write_private
 from lightning.log.state import State
 
 __all__ = ["BookCopies"]
@@ -27,14 +27,22 @@ class BookCopies:
         """Return the ids of the copies."""
         return [bytes.fromhex(path.stem) for path in sorted(self._directory.glob("[0-9a-f]" * 64 + ".book"))]
 
-    def keep(self, book_id: bytes, data: bytes) -> None:
-        """Store a copy. Raise StateError if that fails."""
+    def made_directory(self) -> Path:
+        """Return the folder of the copies. Raise StateError if it cannot be made."""
         try:
             for directory in (self._directory.parent, self._directory):
                 directory.mkdir(mode=0o700, exist_ok=True)
         except OSError as error:
             raise StateError(f"{self._directory}: {error.strerror}", code="write-failed") from None
-        write_private(self.path(book_id), data)
+        return self._directory
+
+    def keep(self, book: BookFile) -> None:
+        """Store a copy of a book, unless it is that copy. Raise StateError if that fails."""
+        if book.path != self.path(book.header.id):
+            check_disk(self.made_directory(), book.header.bits)
+            with unfinished_book(self._directory, book.header.bits) as file:
+                file.writelines(book.pieces())
+                finish(file, self.path(book.header.id))
 
     def delete_used(self, state: State) -> None:
         """Delete the copies of the books whose channels have left a certified state."""

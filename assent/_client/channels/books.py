@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-import os
 import re
-from collections.abc import Callable
-from contextlib import suppress
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
+from typing import IO
 
 from assent._client.channels.book_copies import BookCopies
+from assent._client.channels.dealing.files import BookFile, check_disk, finish, opened_book, unfinished_book
+from assent._client.channels.dealing.sizes import BookSize, file_bytes, megabytes
+from assent._client.channels.dealing.streaming import deal_into
 from assent._client.channels.events import BookProgressed
-from assent._client.channels.host_link import HostLink, refusal_error
+from assent._client.channels.host_link import HostLink, older_coordinator, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent._client.channels.mainnet import check_dealer
 from assent._client.session import ClientSession
@@ -20,40 +25,43 @@ from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.host_requests import AskHost
 from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.requests import (
-    BOOK_PIECE_BYTES,
     MAX_BOOKS,
     BookPiece,
     Request,
     Status,
 )
-from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import Identity
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
-from lightning.book import DEFAULT_BITS, BookHeader
-from lightning.book_index import locks_size, without_index
-from lightning.dealing import MAX_FILE_SIZE, Book, deal, read_header
-from lightning.values import Refusal
+from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS, BookHeader
+from lightning.book_index import locks_size
+from lightning.dealing import MAX_HEAD_SIZE, read_header
+from lightning.log.state import ISOLATION_RULES
 
 __all__ = [
+    "ANY_BOOK",
+    "allowed_bits",
+    "check_can_deal",
     "check_not_lost",
     "check_room",
+    "deal_and_upload",
     "deal_book",
     "ensure_book",
-    "header_of",
     "needs_book",
     "parse_dealing_key",
-    "read_book",
     "restore_books",
     "upload_book",
+    "verified_book",
 ]
+
+ANY_BOOK = BookSize()
 
 _DEALING_KEY = re.compile(r"([a-z0-9]{1,20}):(0[23][0-9a-f]{64})")
 _NOT_TAKEN = "the host did not take the book"
 _MAX_SETBACKS = 3
-_QUIET_BELOW = 1 << 13
+_QUIET_BELOW, _LONG_FROM = 1 << 13, 1 << 22
 
 
 class DealingStarted(Event, frozen=True):
@@ -64,16 +72,40 @@ class DealingStarted(Event, frozen=True):
         return "no book is ready, so this device deals one; it knows the channel's secrets until that is done"
 
 
-def needs_book(link: HostLink, status: Status, dealer: bytes) -> bool:
+class BookPlanned(Event, frozen=True):
+    """The size of the book that is about to be dealt."""
+
+    bits: int
+    life: str
+
+    def describe(self) -> str:
+        """Return what it takes, and how long it lasts."""
+        return f"dealing a book of {self.bits} bits ({megabytes(file_bytes(self.bits))}), for {self.life}"
+
+
+def needs_book(link: HostLink, status: Status, dealer: bytes, size: BookSize = ANY_BOOK) -> bool:
     """Return True if the host has no book that the members accept. Then raise Refused unless `dealer` may deal."""
 
     def may_deal(key: bytes) -> bool:
         is_named = status.dealers is None or key in status.dealers
         return is_named and not dealer_fault(link.roster, link.host().identity, key)
 
-    if any(may_deal(book.dealer) for book in status.books):
+    cap = status.book_bits or MAX_BITS
+    if any(may_deal(book.dealer) and size.least_bits <= book.bits <= cap for book in status.books):
         return False
     check_not_lost(link, status)
+    bits = allowed_bits(status, size)
+    try:
+        _check_may_deal(link, status, dealer, [key for key in status.dealers or () if may_deal(key)])
+    except Refused as error:
+        if size.least_bits > MIN_BITS:
+            error.args = (f"{error}; the book needs `--bits {bits}`",)
+        raise
+    check_room(status, 1)
+    return True
+
+
+def _check_may_deal(link: HostLink, status: Status, dealer: bytes, accepted: list[bytes]) -> None:
     check_dealer(link, dealer)
     if status.dealers is None:
         raise Refused(
@@ -82,26 +114,79 @@ def needs_book(link: HostLink, status: Status, dealer: bytes) -> bool:
             code="channel-refused",
         )
     if dealer not in status.dealers:
-        others = " or ".join(link.roster.name_of(key) for key in status.dealers if may_deal(key))
+        others = " or ".join(map(link.roster.name_of, accepted))
         advice = f"run `assent channel deal` on {others}, or add" if others else "add"
         raise Refused(
             f"the host has no usable book, and `{link.roster.name_of(dealer)}` may not deal one; {advice} this device "
             "to channels.dealers in the members' policies (policy-channel-dealer)",
             code="channel-refused",
         )
-    check_room(status, 1)
-    return True
 
 
-def ensure_book(client: ClientSession, link: HostLink, status: Status, bits: int = DEFAULT_BITS) -> Status:
+def allowed_bits(status: Status, size: BookSize) -> int:
+    """Return the bits to deal. Raise Refused if the members would open no channel with such a book."""
+    cap = status.book_bits or OLD_MAX_BITS
+    if (bits := size.under(cap)) <= cap:
+        return bits
+    advice = f"write `book_bits: {bits}` under `channels:` in their policies"
+    if bits > OLD_MAX_BITS and status.state.rules < ISOLATION_RULES:
+        advice = f"upgrade and start all machines, then {advice}"
+    elif status.book_bits is None:
+        advice = "start them, since too few have said what they allow"
+    raise Refused(
+        f"a book of {bits} bits is above the {cap} that the members allow; {advice}, or use `--bits {cap}`, which "
+        f"lasts for {size.life(cap)} (policy-channel-book-bits)",
+        code="channel-refused",
+    )
+
+
+def check_can_deal(
+    client: ClientSession, link: HostLink, status: Status, size: BookSize, count: int = 1
+) -> None:
+    """Raise ClusterError unless the members allow books of this size, and this device's disk has room for them."""
+    bits = allowed_bits(status, size)
+    if (count := count - len(_unsent(client, link, status, bits))) > 0:
+        check_disk(BookCopies(client.party.datadir, link.wallet.wallet_id).made_directory(), bits, count)
+
+
+def ensure_book(client: ClientSession, link: HostLink, status: Status, size: BookSize = ANY_BOOK) -> Status:
     """Deal and upload a book if `needs_book`, and return the newest status."""
-    dealer, group = client.keys.identity(), group_of(link.wallet)
-    if not needs_book(link, status, dealer.public):
+    if not needs_book(link, status, client.keys.identity().public, size):
         return status
     client.progress(DealingStarted())
-    data = deal_book(group.network, group.key, bits, dealer, client.progress)
-    upload_book(link, data, client.party.datadir, client.progress)
+    deal_and_upload(client, link, status, size)
     return link.ask()
+
+
+def deal_and_upload(client: ClientSession, link: HostLink, status: Status, size: BookSize) -> BookInfo:
+    """Give the host one more book: one whose upload was interrupted, or else a new one."""
+    group, datadir, progress = group_of(link.wallet), client.party.datadir, client.progress
+    copies, bits = BookCopies(datadir, link.wallet.wallet_id), allowed_bits(status, size)
+    for path in _unsent(client, link, status, bits):
+        if info := _upload_copy(link, path, datadir, progress):
+            return info
+    check_disk(directory := copies.made_directory(), bits)
+    with unfinished_book(directory, bits) as file:
+        header = deal_book(
+            file, group.network, group.key, replace(size, bits=bits), client.keys.identity(), progress
+        )
+        finish(file, copies.path(header.id))
+    with opened_book(copies.path(header.id), group.network, group.key) as book:
+        return upload_book(link, book, datadir, progress)
+
+
+def _unsent(client: ClientSession, link: HostLink, status: Status, bits: int) -> list[Path]:
+    """Return the copies of the unused books of this size that this device has dealt, and that the host lacks."""
+    copies, group, paths = BookCopies(client.party.datadir, link.wallet.wallet_id), group_of(link.wallet), []
+    known = {*status.state.used_ids, *(header.id for header in status.books)}
+    for book_id in set(copies.ids()) - known:
+        with (
+            suppress(UsageError, StateError),
+            opened_book(copies.path(book_id), group.network, group.key) as book,
+        ):
+            if (book.header.bits, book.header.dealer) == (bits, client.keys.identity().public):
+                paths.append(book.path)
+    return paths
 
 
 def parse_dealing_key(text: str, network: str) -> bytes:
@@ -122,29 +207,24 @@ def parse_dealing_key(text: str, network: str) -> bytes:
     return key
 
 
-def deal_book(network: str, key: bytes, bits: int, dealer: Identity, progress: Progress) -> bytes:
-    """Deal a book for the wallet with this key, and return its file. The secrets are wiped."""
-    entropy = bytearray(os.urandom(32))
-    return deal(network, key, bits, dealer.public, dealer.sign, entropy, _tenths("dealing", progress))
+def deal_book(
+    file: IO[bytes], network: str, key: bytes, size: BookSize, dealer: Identity, progress: Progress
+) -> BookHeader:
+    """Deal a book for the wallet with this key into an empty file. The secrets are wiped."""
+    bits = size.under(MAX_BITS)
+    progress(BookPlanned(bits, size.life(bits)))
+    deal_into(file, network, key, bits, dealer, _reporter("dealing", progress))
+    file.seek(0)
+    return read_header(file.read(MAX_HEAD_SIZE), network, key)
 
 
-def read_book(path: Path, wallet: Wallet) -> bytes:
-    """Return a book's file once it is verified. Raise UsageError if it is damaged or for another wallet."""
-    data, group = read_user_file(path, max_bytes=2 * MAX_FILE_SIZE), group_of(wallet)
-    try:
-        data = without_index(
-            data, read_header(data, group.network, group.key)
-        )  # it may be from a host's disk
-        Book.read(data, group.network, group.key)
-    except Refusal as refusal:
-        raise UsageError(f"{path}: {refusal.reason}", code="invalid-book") from None
-    return data
-
-
-def header_of(data: bytes, wallet: Wallet) -> BookHeader:
-    """Return the header of a book that was dealt for this wallet."""
+@contextmanager
+def verified_book(path: Path, wallet: Wallet, datadir: DataDir, progress: Progress) -> Iterator[BookFile]:
+    """Open a book's file and verify it. Raise UsageError if it is damaged or for another wallet."""
     group = group_of(wallet)
-    return read_header(data, group.network, group.key)
+    with opened_book(path, group.network, group.key, datadir.path) as book:
+        book.verify(group.network, group.key, _reporter("verifying", progress))
+        yield book
 
 
 def check_room(status: Status, count: int) -> None:
@@ -180,16 +260,21 @@ def restore_books(link: HostLink, status: Status, datadir: DataDir, progress: Pr
     return lacking
 
 
-def _upload_copy(link: HostLink, path: Path, datadir: DataDir, progress: Progress) -> bool:
-    with suppress(UsageError, ConfigError, StateError):  # the copy is missing or damaged
-        upload_book(link, read_book(path, link.wallet), datadir, progress)
-        return True
-    return False
+def _upload_copy(link: HostLink, path: Path, datadir: DataDir, progress: Progress) -> BookInfo | None:
+    """Return None if the copy is missing or damaged."""
+    with (
+        suppress(UsageError, ConfigError, StateError),
+        verified_book(path, link.wallet, datadir, progress) as book,
+    ):
+        return upload_book(link, book, datadir, progress)
+    return None
 
 
-def upload_book(link: HostLink, data: bytes, datadir: DataDir, progress: Progress) -> BookInfo:
+def upload_book(link: HostLink, book: BookFile, datadir: DataDir, progress: Progress) -> BookInfo:
     """Send a book to the host, and keep a copy for the next host. A repeat continues where the host's copy ends."""
-    header, status = header_of(data, link.wallet), link.ask()
+    header, status = book.header, link.ask()
+    if header.bits > OLD_MAX_BITS and status.acceptance is None:
+        raise older_coordinator(link.host().name)
     is_in_use = any(channel.proposal.book == header for channel in status.state.channels)
     if header.id in status.state.used_ids and not is_in_use:
         raise Refused(
@@ -198,10 +283,10 @@ def upload_book(link: HostLink, data: bytes, datadir: DataDir, progress: Progres
         )
     copies = BookCopies(datadir, link.wallet.wallet_id)
     copies.delete_used(status.state)
-    copies.keep(header.id, data)
-    offset, setbacks, report = 0, 0, _tenths("uploading", progress)
-    while offset < len(data) if is_in_use else header not in status.books:
-        piece = BookPiece(header, offset, data[offset : offset + BOOK_PIECE_BYTES])
+    copies.keep(book)
+    offset, setbacks, report = 0, 0, _reporter("uploading", progress)
+    while offset < book.size if is_in_use else header not in status.books:
+        piece = BookPiece(header, offset, book.piece(offset))
         status = link.demand(Request(piece), _NOT_TAKEN)
         setbacks += status.book_bytes <= offset
         if setbacks > _MAX_SETBACKS:
@@ -209,19 +294,21 @@ def upload_book(link: HostLink, data: bytes, datadir: DataDir, progress: Progres
                 "the host does not keep the book; check its disk and its log, and run this command again",
                 code="channel-host-invalid",
             )
-        offset = min(status.book_bytes, len(data))
-        report(offset // LOCK_SIZE, len(data) // LOCK_SIZE)
+        offset = min(status.book_bytes, book.size)
+        report(offset // LOCK_SIZE, book.size // LOCK_SIZE)
     return book_info(header, link.roster)
 
 
-def _tenths(doing: str, progress: Progress) -> Callable[[int, int], None]:
-    """Return a callback that reports each tenth of a number of locks, unless the book is small."""
-    reported = 0
+def _reporter(doing: str, progress: Progress) -> Callable[[int, int], None]:
+    """Return a callback that reports each tenth of a number of locks: each hundredth of many, and nothing of few."""
+    reported, first, started = 0, 0, time.monotonic()
 
     def report(done: int, total: int) -> None:
-        nonlocal reported
-        if total >= _QUIET_BELOW and (tenths := 10 * done // total) > reported:
-            reported = tenths
-            progress(BookProgressed(doing, 10 * tenths))
+        nonlocal reported, first
+        first, step = first or done, 1 if total >= _LONG_FROM else 10
+        if total >= _QUIET_BELOW and (percent := 100 * done // total // step * step) > reported:
+            reported = percent
+            left_s = (time.monotonic() - started) * (total - done) / (done - first) if done > first else 0
+            progress(BookProgressed(doing, percent, round(left_s)))
 
     return report

@@ -57,14 +57,16 @@ class CoordinatorUnchecked(Event, frozen=True):
 
 
 class BookProgressed(Event, frozen=True):
-    """Another tenth of a book has been dealt or uploaded."""
+    """More of a book has been dealt, verified or uploaded."""
 
     doing: str
     percent: int
+    left_s: int = 0
 
     def describe(self) -> str:
         """Return the step and its progress."""
-        return f"  {self.doing}: {self.percent}%"
+        left = f", about {self.left_s // 60:,} minutes left" if self.left_s >= 120 else ""
+        return f"  {self.doing}: {self.percent}%{left}"
 
 
 class OpeningPlanned(Event, frozen=True):

@@ -12,7 +12,8 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
-from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.books import ANY_BOOK, check_can_deal, ensure_book, needs_book
+from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import OpeningPlanned
 from assent._client.channels.following import LEAST_STEP_S, step_s
 from assent._client.channels.funding import Funding
@@ -29,7 +30,6 @@ from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
-from lightning.book import DEFAULT_BITS
 from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN
 from policy.profile.wording import rate, sats
@@ -74,7 +74,6 @@ class Opening:
         again: open a second one with the same peer and amount.
         savings: where missing coins may come from.
         move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
-        bits: the size of the book, if one must be dealt.
         tries_peer: the peer gets a trial offer before coins are moved.
         confirms_last: the user confirms after the trial. A script at a terminal expects only the passphrase's prompt.
     """
@@ -85,7 +84,7 @@ class Opening:
     again: bool = False
     savings: Savings | None = None
     move_wait_s: float | None = None
-    bits: int = DEFAULT_BITS
+    book: BookSize = ANY_BOOK
     tries_peer: bool = True
     confirms_last: bool = False
 
@@ -199,7 +198,9 @@ class Preparation:
         if preview[0] is not self.shown:
             self._show(*preview)
         if deals:
-            ensure_book(self._command.unlock(), link, status, self._opening.bits)
+            started = time.monotonic()
+            ensure_book(self._command.unlock(), link, status, self._opening.book)
+            self._command.extend_wait(time.monotonic() - started)
         return None
 
     # The members, the peer and the book.
@@ -213,7 +214,10 @@ class Preparation:
             and (status.exit_rate or self._opening.savings is None)
         ):
             return False  # the host refuses before any coins move, and knows better why
-        return needs_book(link, status, self._command.unlock().keys.identity().public)
+        client, size = self._command.unlock(), self._opening.book
+        if deals := needs_book(link, status, client.keys.identity().public, size):
+            check_can_deal(client, link, status, size)
+        return deals
 
     def _try(self, link: HostLink, draft: Draft | None, *, deals: bool) -> None:
         """Raise what the opening would fail with, and wait until the members see the inputs of `draft`.

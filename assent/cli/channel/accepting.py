@@ -9,7 +9,16 @@ import click
 from assent._client.channels.accepting import Accepting, accept_channels, parse_invitation, stop_accepting
 from assent._client.channels.peers import parse_peer
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, backup_advice, known_channel_wallet, linked, wallet_option
+from assent.cli.channel.options import (
+    LIMITS,
+    backup_advice,
+    bits_option,
+    book_size,
+    known_channel_wallet,
+    linked,
+    payments_option,
+    wallet_option,
+)
 from chain.connector import is_local, is_onion
 from cluster.errors import UsageError
 from cluster.features.channels.protocol.accepting import CALL_HOURS
@@ -43,10 +52,23 @@ __all__ = ["accept"]
     metavar="AMOUNT",
     help="Size of the channel in the peer's command, with its unit. By default 0.01 BTC, if the policies allow that.",
 )
+@payments_option
+@bits_option
 @click.option(
     "--off", is_flag=True, help="Decline all offers, and stop listening once no channel needs that."
 )
-def accept(call: Call, *, address: str, wallet: str, bind: str, peer: str, amount: str, off: bool) -> None:
+def accept(
+    call: Call,
+    *,
+    address: str,
+    wallet: str,
+    bind: str,
+    peer: str,
+    amount: str,
+    payments_a_day: int | None,
+    bits: int | None,
+    off: bool,
+) -> None:
     """Let a peer open a channel, so that you can be paid, and print the peer's command. Run this on a client.
 
     HOST is the name, IP address or onion service by which peers reach the host, and PORT is 9735 by default. Without
@@ -65,9 +87,10 @@ def accept(call: Call, *, address: str, wallet: str, bind: str, peer: str, amoun
     invitation = parse_invitation(
         address, bind, parse_peer(peer) if peer else None, amount_sats(amount, "--amount") if amount else None
     )
+    size = book_size(payments_a_day, bits)
     known = known_channel_wallet(call, wallet)
     with linked(call, known) as (client, link):
-        done = stop_accepting(link) if off else accept_channels(client, link, invitation)
+        done = stop_accepting(link) if off else accept_channels(client, link, invitation, size)
     lines = [_stopped(done)] if off else [*_reach_lines(done), *_term_lines(done, known.wallet.charter.name)]
     call.output.give(done, call.output.amounts("\n".join(lines)))
 

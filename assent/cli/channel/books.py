@@ -7,24 +7,35 @@ from pathlib import Path
 import click
 
 from assent._client.channels.books import (
+    allowed_bits,
+    check_can_deal,
     check_not_lost,
     check_room,
+    deal_and_upload,
     deal_book,
-    header_of,
     parse_dealing_key,
-    read_book,
     upload_book,
+    verified_book,
 )
+from assent._client.channels.dealing.files import check_disk, finish, unfinished_book
+from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.listing import BookInfo, book_info
 from assent._client.channels.mainnet import check_book, check_dealer
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, known_channel_wallet, linked, wallet_option
-from cluster.errors import StateError, UsageError
+from assent.cli.channel.options import (
+    LIMITS,
+    bits_option,
+    book_size,
+    known_channel_wallet,
+    linked,
+    payments_option,
+    wallet_option,
+)
+from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.requests import MAX_BOOKS
-from cluster.io.storage.files import write_private
-from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS
-from lightning.dealing import read_header
+from lightning.book import MAX_BITS
+from policy.profile.channels import BOOK_BITS
 
 __all__ = ["deal", "upload"]
 
@@ -33,13 +44,8 @@ __all__ = ["deal", "upload"]
 @common
 @passphrase_options
 @wallet_option
-@click.option(
-    "--bits",
-    type=click.IntRange(MIN_BITS, MAX_BITS),
-    default=DEFAULT_BITS,
-    show_default=True,
-    help="Size of the book: it lasts for 2^BITS states of its channel. 16 takes 17 MB, and each bit doubles that.",
-)
+@payments_option
+@bits_option
 @click.option(
     "--count",
     type=click.IntRange(1, MAX_BOOKS),
@@ -59,7 +65,16 @@ __all__ = ["deal", "upload"]
     metavar="KEY",
     help="The dealing key that `assent channel setup` prints, for a device that does not know the wallet.",
 )
-def deal(call: Call, *, wallet: str, bits: int, count: int, out: Path | None, key: str) -> None:
+def deal(
+    call: Call,
+    *,
+    wallet: str,
+    payments_a_day: int | None,
+    bits: int | None,
+    count: int,
+    out: Path | None,
+    key: str,
+) -> None:
     """Make a book, the locked secrets that one channel uses up, and upload it to the host.
 
     This device knows the secrets while it deals, and then forgets them. If it is hostile in that time, it can take the
@@ -69,16 +84,18 @@ def deal(call: Call, *, wallet: str, bits: int, count: int, out: Path | None, ke
     \b
     Examples:
       assent channel deal
+      assent channel deal --payments-a-day 1000
       assent channel deal --key signet:02c0... --out /media/usb/channel.book
     """
     if (key and (out is None or wallet)) or (out is not None and count > 1):
         raise UsageError(
             "give --key with --out and without --wallet; --out takes one book", code="conflicting-options"
         )
+    size = book_size(payments_a_day, bits)
     if out is None:
-        _deal_and_upload(call, wallet, bits, count)
+        _deal_and_upload(call, wallet, size, count)
     else:
-        _deal_into(call, out, wallet, key, bits)
+        _deal_into(call, out, wallet, key, size)
     call.output.talk(LIMITS)
 
 
@@ -95,27 +112,42 @@ def upload(call: Call, *, wallet: str, file: Path) -> None:
       assent channel upload /media/usb/channel.book
     """
     known = known_channel_wallet(call, wallet)
-    data = read_book(file, known.wallet)
-    with linked(call, known) as (client, link):
-        check_book(link, header_of(data, known.wallet))
-        book = upload_book(link, data, client.party.datadir, client.progress)
-        _print_uploaded(call, [book], len(link.ask().books))
+    with (
+        verified_book(file, known.wallet, call.locate("client"), call.output.report) as book,
+        linked(call, known) as (client, link),
+    ):
+        check_book(link, book.header)
+        info = upload_book(link, book, client.party.datadir, client.progress)
+        status = link.ask()
+        try:  # only a warning, since a recovery needs a book of any size
+            if book.header in status.books:
+                allowed_bits(status, BookSize(book.header.bits))
+        except Refused as refusal:
+            call.output.talk(f"warning: for a new channel, {refusal}")
+        _print_uploaded(call, [info], len(status.books))
 
 
-def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
-    known, books = known_channel_wallet(call, wallet), []
-    group = group_of(known.wallet)
-    with linked(call, known) as (client, link):
+def _deal_and_upload(call: Call, wallet: str, size: BookSize, count: int) -> None:
+    with linked(call, known_channel_wallet(call, wallet)) as (client, link):
         check_room(status := link.ask(), count)
         check_not_lost(link, status)
         check_dealer(link, client.keys.identity().public)
+        check_can_deal(client, link, status, size, count)
+        books = []
         for _ in range(count):
-            data = deal_book(group.network, group.key, bits, client.keys.identity(), client.progress)
-            books.append(upload_book(link, data, client.party.datadir, client.progress))
-        _print_uploaded(call, books, len(link.ask().books))
+            books.append(deal_and_upload(client, link, status, size))
+            status = link.ask()
+        _print_uploaded(call, books, len(status.books))
 
 
-def _deal_into(call: Call, out: Path, wallet: str, key_text: str, bits: int) -> None:
+def _check_new(out: Path) -> None:
+    if out.exists() or out.is_symlink():
+        raise StateError(f"{out}: already exists; choose another file", code="file-exists")
+    if not out.parent.is_dir():
+        raise StateError(f"{out.parent}: no such folder; check the path", code="folder-missing")
+
+
+def _deal_into(call: Call, out: Path, wallet: str, key_text: str, size: BookSize) -> None:
     datadir = call.locate("client")
     network = datadir.network
     key = (
@@ -123,16 +155,19 @@ def _deal_into(call: Call, out: Path, wallet: str, key_text: str, bits: int) -> 
         if key_text
         else group_of(known_channel_wallet(call, wallet).wallet).key
     )
-    if out.exists():
-        raise StateError(f"{out}: already exists; choose another file", code="file-exists")
-    if not out.parent.is_dir():
-        raise StateError(f"{out.parent}: no such folder; check the path", code="folder-missing")
+    _check_new(out)
+    check_disk(out.parent, bits := size.under(MAX_BITS), keeps_spare=False)
+    if bits > BOOK_BITS:
+        call.output.talk(
+            f"warning: members refuse this book unless their policies have `book_bits: {bits}` or more"
+        )
     seed = call.unlock(datadir)
     dealer = seed.keys(network).identity()
     seed.wipe()
-    data = deal_book(network, key, bits, dealer, call.output.report)
-    write_private(out, data, replace=False)
-    book = book_info(read_header(data, network, key), None)
+    with unfinished_book(out.parent, bits) as file:
+        book = book_info(deal_book(file, network, key, size, dealer, call.output.report), None)
+        _check_new(out)
+        finish(file, out)
     call.output.give(
         {"books": [book], "file": str(out)},
         f"wrote book {book.id[:12]} to {out}; on a client, run `assent channel upload FILE`",

@@ -16,13 +16,20 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.repeats import was_broadcast
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, backup_advice, known_channel_wallet, wallet_option
+from assent.cli.channel.options import (
+    LIMITS,
+    backup_advice,
+    bits_option,
+    book_size,
+    known_channel_wallet,
+    payments_option,
+    wallet_option,
+)
 from assent.cli.channel.views import print_channel
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import is_started_by_hand, paying, unpaid_on_usage_error
 from assent.cli.prompts import confirmed_by_user
 from cluster.protocol.inputs.amounts import amount_sats
-from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS
 
 __all__ = ["open_command"]
 
@@ -41,13 +48,8 @@ _MOVE_WAIT_S = 2 * 3_600
     metavar="WALLET",
     help="Move what the channel, its fee and its reserve lack from this wallet, under that wallet's policies.",
 )
-@click.option(
-    "--bits",
-    type=click.IntRange(MIN_BITS, MAX_BITS),
-    default=DEFAULT_BITS,
-    show_default=True,
-    help="Size of the book, if one must be dealt; see `assent channel deal`.",
-)
+@payments_option
+@bits_option
 @click.option(
     "--no-trial",
     is_flag=True,
@@ -71,7 +73,8 @@ def open_command(
     amount: tuple[str, ...],
     wallet: str,
     source: str | None,
-    bits: int,
+    payments_a_day: int | None,
+    bits: int | None,
     no_trial: bool,
     fee: str,
     within: int,
@@ -102,7 +105,7 @@ def open_command(
             fee_of(fee, within),
             again,
             move_wait_s=None if is_timed else _MOVE_WAIT_S,
-            bits=bits,
+            book=book_size(payments_a_day, bits),
             tries_peer=not no_trial,
         )
     known = known_channel_wallet(call, wallet)

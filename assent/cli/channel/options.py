@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 import click
 
+from assent._client.channels.dealing.sizes import LEAST_DAYS, BookSize, size_for
 from assent._client.channels.host_link import HostLink, channel_wallet, host_link
 from assent._client.coordinator import require_coordinator
 from assent._client.records import wallets_of_client
@@ -14,10 +15,22 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
 from assent.cli.call import Call
 from assent.cli.client import as_client, client_datadir
+from cluster.errors import UsageError
 from cluster.process.party import opened
 from cluster.protocol.wallets.channel_wallet import TRUSTED
+from lightning.book import MAX_BITS, MIN_BITS
 
-__all__ = ["LIMITS", "backup_advice", "id_argument", "known_channel_wallet", "linked", "wallet_option"]
+__all__ = [
+    "LIMITS",
+    "backup_advice",
+    "bits_option",
+    "book_size",
+    "id_argument",
+    "known_channel_wallet",
+    "linked",
+    "payments_option",
+    "wallet_option",
+]
 
 LIMITS = f"Channels pay invoices and receive, but do not forward. {TRUSTED.capitalize()}."
 
@@ -26,6 +39,27 @@ wallet_option = click.option(
 )
 
 id_argument = click.argument("prefix", metavar="ID")
+
+payments_option = click.option(
+    "--payments-a-day",
+    type=click.IntRange(1, 10**9),
+    metavar="N",
+    help=f"Payments that the channel will carry, in and out. Its book then lasts for {LEAST_DAYS} days or more, if one "
+    "can. The usual book is enough for 360 a day.",
+)
+
+bits_option = click.option(
+    "--bits",
+    type=click.IntRange(MIN_BITS, MAX_BITS),
+    help="Instead, the exact size of a new book: 2^BITS commitments. The usual 16 take 17 MB; each bit doubles that.",
+)
+
+
+def book_size(payments_a_day: int | None, bits: int | None) -> BookSize:
+    """Return the size that `payments_option` or `bits_option` asks for."""
+    if payments_a_day and bits:
+        raise UsageError("give only one of --payments-a-day and --bits", code="conflicting-options")
+    return size_for(payments_a_day) if payments_a_day else BookSize(bits)
 
 
 def backup_advice(wallet: str) -> str:

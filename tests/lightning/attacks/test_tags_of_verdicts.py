@@ -84,6 +84,13 @@ def put_the_hosts_locks_under_the_dealers_name():
     return opening(world, book=replace(world.header(), root=fresh()))
 
 
+def fill_the_disks_with_a_large_book():
+    world = GateWorld()
+    world.set_policy("max: 0.16btc", "book_bits: 16\n  max: 0.16btc")
+    opening(world, book=world.header(bits=16))()
+    return opening(world, book=world.header(bits=17))
+
+
 def open_one_channel_that_is_too_large():
     return opening(GateWorld(), sats=16_000_001)
 
@@ -204,6 +211,7 @@ ATTACKS = [
     Attack(tags.CLIENT, open_a_channel_at_the_hosts_own_request),
     Attack(tags.REQUEST, open_the_channel_with_another_peer),
     Attack(tags.DEALER, deal_the_book_on_the_host),
+    Attack(tags.BOOK_BITS, fill_the_disks_with_a_large_book),
     Attack(BOOK_TAG, put_the_hosts_locks_under_the_dealers_name),
     Attack(tags.FUNDING_MAX, open_one_channel_that_is_too_large),
     Attack(tags.VELOCITY_FUNDING, fund_channels_beyond_the_budget),

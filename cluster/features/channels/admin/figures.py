@@ -47,10 +47,10 @@ def late_duty(channel: Channel, duty: str, blocks: int, *, is_signed: bool) -> I
         yield LateDuty(channel.id.hex(), duty, blocks, is_signed)
 
 
-def books_of(channels: Iterable[Channel]) -> tuple[ChannelBook, ...]:
+def books_of(channels: Iterable[Channel], tip: int) -> tuple[ChannelBook, ...]:
     """Return what is left of the books of those channels that are funded."""
     funded = (channel for channel in channels if channel.stage is Stage.FUNDED)
-    return tuple(ChannelBook(it.id.hex(), locks_left(it), book_warning(it) or "") for it in funded)
+    return tuple(ChannelBook(it.id.hex(), locks_left(it), book_warning(it, tip) or "") for it in funded)
 
 
 def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[int], fee_rate: int) -> int:

@@ -12,11 +12,11 @@ from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.orders import AskVerdict, Judged
 from cluster.features.channels.protocol.reports import Wishes
 from cluster.protocol.messages.types import SignedMessage
-from lightning.book import BookHeader
+from lightning.book import MAX_BITS, OLD_MAX_BITS, BookHeader
 from lightning.log.certificates import check_verdict
 from lightning.log.opening import MAX_DUST_SATS, MIN_DUST_SATS, check_proposal
 from lightning.log.returning import first_last_height
-from lightning.log.state import MAX_INDEXES, Proposal
+from lightning.log.state import ISOLATION_RULES, MAX_INDEXES, Proposal
 from lightning.log.steps import Open
 from lightning.log.updates import MIN_FEERATE
 from lightning.terms import Limits
@@ -30,11 +30,23 @@ LEAST_FEERATE = 2_500
 _ENTRIES_TO_ENTER = 1_000
 
 
+def most_bits(wallet: WalletParts) -> int | None:
+    """Return the size of the largest book that w members accept, or None if too few have reported."""
+    caps, w = sorted(report.book_bits for report in wallet.members.reports().values()), wallet.group.w
+    if len(caps) < w:
+        return None
+    return caps[-w] if wallet.records.state.rules >= ISOLATION_RULES else min(caps[-w], OLD_MAX_BITS)
+
+
 def free_books(wallet: WalletParts) -> list[BookHeader]:
-    """Return the oldest free book of each dealer that may deal for this host. Raise Refusal if there is none."""
+    """Return a free book of each dealer that may deal for this host, or raise Refusal.
+
+    The largest that members accept comes first, and the oldest among equals.
+    """
+    cap = most_bits(wallet) or MAX_BITS
     reserved = {proposal.book.id for proposal in wallet.reserved()}
     by_dealer: dict[bytes, BookHeader] = {}
-    for header in wallet.unused_books():
+    for header in sorted(wallet.unused_books(), key=lambda book: (book.bits > cap, -book.bits)):
         if header.id not in reserved:
             by_dealer.setdefault(header.dealer, header)
     if not by_dealer:

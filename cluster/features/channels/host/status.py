@@ -10,13 +10,14 @@ from cluster.features.channels.host.closing import closes_by_itself, is_retried
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.htlc_facts import lacking_views
 from cluster.features.channels.host.opening import overdue_funding, unreachable
+from cluster.features.channels.host.proposals import most_bits
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
 from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
 from lightning.log.capacity import is_small
-from lightning.log.closing_duty import Reason
+from lightning.log.closing_duty import RENEW, Reason
 from lightning.log.fee_rates import excess
 from lightning.log.queries import receivable_msat
 from lightning.log.state import Stage
@@ -62,6 +63,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         exit_rate=members.exit_rate(),
         missing_sats=members.missing_sats(sum(it.stage is Stage.FUNDED for it in records.state.channels))
         or 0,
+        book_bits=most_bits(wallet),
         dealers=members.dealers(),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
@@ -203,7 +205,7 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
     if reason is not None:
         tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
         if closes_by_itself(hosted):
-            return Refusal(tag, f"the channel closes by itself because {reason}; open another")
+            return Refusal(tag, f"the channel closes by itself because {reason}; {RENEW}")
         return Refusal(tag, f"the channel must close because {reason}; close it, if need be {WITH_FORCE}")
     if channel.must_close:
         return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)

@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.tails import TAIL_REVISION
 from curve import SecretScalar
-from lightning.book import DEFAULT_BITS, BookHeader
+from lightning.book import MIN_BITS, BookHeader
 from lightning.log.opening import check_first_balances
 from lightning.log.state import Proposal
 from lightning.terms import Basepoints
@@ -96,7 +96,7 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
     revisions = map(wallet.context.versions.revision, group.members)
     members = [member for member, revision in enumerate(revisions) if revision >= TAIL_REVISION]
     need = group.w - len(set(wallet.members.awake()).difference(members))
-    undealt = BookHeader(bytes(32), DEFAULT_BITS, bytes(32), message.header.sender, bytes(64))
+    undealt = BookHeader(bytes(32), MIN_BITS, bytes(32), message.header.sender, bytes(64))
     for book in [undealt] if asked.deals else proposals.free_books(wallet):
         proposal = proposals.draft(wallet, hosted.note, book, wallet.members.change_index())
         check_first_balances(proposal)

@@ -14,13 +14,13 @@ from pathlib import Path
 
 from cluster.features.channels.protocol.requests import MAX_BOOKS
 from cluster.io.storage.files import fsync_directory, move, sync
-from lightning.book import BOOK_TAG, BookHeader
+from lightning.book import BOOK_TAG, OLD_MAX_BITS, BookHeader
 from lightning.book_index import IndexedBook, Indexer, locks_size
 from lightning.group import Group
 from lightning.values import MAX_CHANNELS, Refusal
 
 MAX_FILES = MAX_BOOKS + MAX_CHANNELS
-MAX_BYTES = 4 * 1024**3
+MAX_BYTES = 128 * 1024**3
 """The limits on one wallet's books."""
 
 MAX_UPLOADS = 4
@@ -28,6 +28,15 @@ MAX_UPLOADS = 4
 
 SPARE_BYTES = 32 * 1024**2
 """The disk space that a book must leave, since a coordinator stops when it cannot store its records."""
+
+
+LARGE_SPARE_BYTES = 2 * 1024**3
+"""What a large book must leave, since a member on the same disk needs that much."""
+
+
+def spare_bytes(bits: int) -> int:
+    """Return the disk space that a book of this size must leave."""
+    return LARGE_SPARE_BYTES if bits > OLD_MAX_BITS else SPARE_BYTES
 
 
 class BookFiles:
@@ -115,8 +124,9 @@ class _WalletBooks:
         if len(sizes) > MAX_FILES or sum(sizes) > MAX_BYTES:
             limit = f"{MAX_FILES} books or {MAX_BYTES >> 30} GiB"
             raise Refusal(BOOK_TAG, f"the host keeps at most {limit} for a wallet; use those that it has")
-        if shutil.disk_usage(self._directory).free < sum(coming) + SPARE_BYTES:
-            raise Refusal(BOOK_TAG, "the host's disk is too full for the book; free some space there")
+        if (lacking := sum(coming) + spare_bytes(header.bits) - shutil.disk_usage(self._directory).free) > 0:
+            advice = f"free {-(-lacking // 10**6):,} MB there, and run this command again"
+            raise Refusal(BOOK_TAG, f"the host's disk is too full for the book; {advice}")
 
     def _append(self, upload: Indexer, data: bytes) -> None:
         book_id, index = upload.header.id, upload.add(data)

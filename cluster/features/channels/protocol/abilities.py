@@ -36,7 +36,7 @@ def abilities_of(status: Status, must_stay_on: int) -> dict[bytes, Ability]:
     hosted = {each.channel: each for each in status.channels}
     lacks_members = len(set(status.awake)) < must_stay_on or status.state.retiring is not None
     return {
-        channel.id: ability_of(channel, _facts(hosted.get(channel.id), lacks_members))
+        channel.id: ability_of(channel, _facts(hosted.get(channel.id), lacks_members), status.tip)
         for channel in status.state.channels
     }
 

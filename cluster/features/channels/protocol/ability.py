@@ -127,13 +127,13 @@ _FROZEN = Hindrance(
 )
 
 
-def ability_of(channel: Channel, facts: ChannelFacts) -> Ability:
+def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
     """Return what a certified channel can do now."""
     condition = condition_of(channel, facts)
     if condition is Condition.ENDED:
         return Ability(condition)
     main = _main_hindrance(condition, facts)
-    hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts))
+    hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts, tip))
     if condition is Condition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
     if main is None:
@@ -211,7 +211,9 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     return Hindrance(condition, why, do, tag) if is_ours else replace(usual, why=line, tag=tag)
 
 
-def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFacts) -> Iterator[Hindrance]:
+def _further_hindrances(
+    channel: Channel, condition: Condition, facts: ChannelFacts, tip: int
+) -> Iterator[Hindrance]:
     # The advice for an absent peer names a forced close.
     may_force = facts.cause is None or facts.cause.tag not in AGAINST_FORCE
     is_away = not (facts.is_connected or facts.is_peer_untried)
@@ -225,7 +227,7 @@ def _further_hindrances(channel: Channel, condition: Condition, facts: ChannelFa
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
     if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
-        line := book_warning(channel)
+        line := book_warning(channel, tip)
     ):
         why, _, do = line.rpartition("; ")
         yield Hindrance(Limit.BOOK_LOW, why, do)

@@ -9,6 +9,7 @@ from msgspec import Meta
 from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
 from cluster.features.channels.protocol.revisions import SINCE_14
+from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Sats, Text, Value
@@ -20,6 +21,8 @@ LOST_RECORDS = "this node may have lost records"
 MAX_DEALERS = 16
 Dealers = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_DEALERS)]
 """The identity keys of the devices that may deal books."""
+
+BookBits = Annotated[int, Meta(ge=MIN_BITS, le=MAX_BITS)]
 
 MAX_RIVALS, MAX_REFUSAL_CHARS = 8, 200
 
@@ -78,6 +81,7 @@ class Report(Value, frozen=True):
     exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()
     """The largest coins that can pay for an exit."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
+    book_bits: Annotated[BookBits, SINCE_14] = OLD_MAX_BITS
     offer_rule: Annotated[OfferRule | None, SINCE_14] = None
     knows_rules: Annotated[Verdict | None, SINCE_14] = None
     """Its statement that it knows the newest rules, while the log has older ones."""

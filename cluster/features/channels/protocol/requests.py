@@ -14,7 +14,7 @@ from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.closes import CloseProgress
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.reports import Dealers
+from cluster.features.channels.protocol.reports import BookBits, Dealers
 from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
@@ -63,7 +63,7 @@ class BookPiece(Value, frozen=True, tag="book-piece"):
     """The bytes of a book's file from `offset` on."""
 
     header: BookHeader
-    offset: U32
+    offset: U63
     data: Annotated[bytes, Meta(max_length=BOOK_PIECE_BYTES)]
 
 
@@ -193,5 +193,7 @@ class Status(Value, frozen=True):
     """The coin that the wallet lacks for being paid in all its funded channels, if that is known."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
     """Whose books enough members accept, if they have said so."""
+    book_bits: Annotated[BookBits | None, SINCE_14] = None
+    """The largest book that enough members accept, if they have said so."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
     """A host that sends it also takes `AcceptChannels`."""

@@ -9,6 +9,7 @@ from msgspec import Meta
 from msgspec.structs import fields, replace
 
 from cluster.protocol.messages.tails import TAIL_REVISION
+from lightning.book import OLD_MAX_BITS, BookHeader
 from lightning.values import Value, encode
 
 SINCE_14 = Meta(title="since release 14")
@@ -22,11 +23,15 @@ def encode_for(value: Value, revision: int) -> bytes:
 
 def _older(value: Any) -> Any:
     if isinstance(value, tuple):
-        return tuple(map(_older, value))
+        return tuple(_older(each) for each in value if not _is_large_book(each))
     if not isinstance(value, Value):
         return value
     kept = {name: _older(getattr(value, name)) for name in value.__struct_fields__}
     return replace(value, **(kept | _new_defaults(type(value))))
+
+
+def _is_large_book(value: object) -> bool:
+    return isinstance(value, BookHeader) and value.bits > OLD_MAX_BITS
 
 
 @cache

@@ -45,6 +45,7 @@ from policy.judging.channels import (
     Standing,
     Violation,
     closing_violations,
+    limits_of,
     opening_violations,
 )
 from policy.judging.exit_coins import exit_rate, exit_violations
@@ -94,6 +95,11 @@ class Judging:
     def exit_feerate(self) -> int:
         """The policy's fee rate for exits, in sat per 1,000 weight."""
         return self.exit_rate_kvb // 4
+
+    @property
+    def book_bits(self) -> int:
+        """The policy's cap on the size of a new channel's book."""
+        return min(rule.book_bits for rule in limits_of(self._profile))
 
     @property
     def oracle_rule(self) -> OracleRule | None:
@@ -222,6 +228,7 @@ class Judging:
             max_delay=bounds.max_delay,
             max_reserve_sats=bounds.max_reserve_sats,
             max_feerate=bounds.max_feerate,
+            book_bits=proposal.book.bits,
         )
 
     def _standing(self, proposal: Proposal, now_ms: int) -> Standing:

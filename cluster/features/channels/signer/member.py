@@ -186,6 +186,7 @@ class Member:
             relays=self.claiming.broadcasts.relays,
             exit_rate=self.judging.exit_rate_kvb,
             exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
+            book_bits=self.judging.book_bits,
             dealers=self.judging.dealers(),
             offer_rule=self.judging.offer_rule(),
         )

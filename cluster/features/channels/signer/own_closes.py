@@ -81,12 +81,12 @@ class OwnCloses:
             self._awake_at_ms = turn.now.wall_ms
         if self._seen[0] is not state or self._seen[1] != tip:
             self._seen = state, tip
-            self._warn(turn)
+            self._warn(tip or 0, turn)
             self._forced = {} if tip is None else dict((*self._locked(tip), *self._overdue(tip, turn)))
 
-    def _warn(self, turn: Turn) -> None:
+    def _warn(self, tip: int, turn: Turn) -> None:
         for channel in self._membership.state.channels:
-            if channel.id not in self._warned and (text := closing_duty.book_warning(channel)):
+            if channel.id not in self._warned and (text := closing_duty.book_warning(channel, tip)):
                 self._warned.add(channel.id)
                 self._tell(channel, f": {text}", BOOK_LOW, turn)
 

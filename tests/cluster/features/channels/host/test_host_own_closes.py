@@ -57,7 +57,7 @@ def test_a_low_book_warns_and_then_closes_with_the_peer_once_its_htlcs_have_ende
     assert told(cluster) == []
     use_locks_until(cluster, 288)
     assert told(cluster) == [BOOK_LOW] and "about 16 more payments" in closing_duty.book_warning(
-        cluster.channel
+        cluster.channel, 0
     )
     use_locks_until(cluster, 257)
     assert cluster.shown().phase is Phase.OPEN

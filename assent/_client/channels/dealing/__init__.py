@@ -1,0 +1,1 @@
+"""Sizes, deals and reads the files of books, without holding one in memory."""
