@@ -20,7 +20,7 @@ _ENDING = frozenset({Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED})
 
 
 def store_accounts(ledger: Ledger, status: Status) -> None:
-    """Store the figures of a status from `read_status`."""
+    """Store the figures of a verified status."""
     if status.refused is None and ledger.party is not None:
         known, now_ms = read_accounts(ledger), ledger.now_ms()
         accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from assent._client.channels.accounts import store_accounts
+from assent._client.channels.fetching import StatusReader
 from assent._client.channels.host_link import HostLink
-from assent._client.channels.listing import read_status
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
@@ -51,28 +51,41 @@ class CapacityWatch:
         self._answered_at = time.monotonic()
         self._call: HostCall | None = None
         self._ask_at = 0.0
+        self._reader, self._awaits_pieces = StatusReader(), False
 
     def step(self, *, has_changed: bool) -> None:
         """Store an answer, and ask again if that is due. `has_changed` means that a payment has just moved on."""
-        line, now_s = self._line, time.monotonic()
+        now_s = time.monotonic()
         if self._call is not None and self._call.replies:
+            payload, self._call = next(iter(self._call.replies.values())), None
             with suppress(ClusterError):
-                status = read_status(line.wallet, next(iter(self._call.replies.values())))
-                _store(self._wallet, status)
-                self._answered_at = now_s
-                self._on_status(status)
-            self._call = None
-        if has_changed:
+                self._take(payload, now_s)
+        if has_changed and not (self._call and self._awaits_pieces):
             self._ask_at = min(self._ask_at, now_s + _BUSY_EVERY_S)
         if now_s >= self._ask_at:
             if self._call is not None:
                 self._call.end()
             if now_s - self._answered_at >= 2 * _IDLE_EVERY_S:
                 self._on_status(None)
-            topic, query = Topic(line.wallet.wallet_id, NO_ID), encode(Request(Query()))
-            self._call = HostCall(topic, os.urandom(32), (line.host.identity,), query)
-            line.connection.send(line.connection.client.call_host(self._call, now(), os.urandom(32)))
+            self._ask(Request(Query()))
             self._ask_at = now_s + _IDLE_EVERY_S
+
+    def _take(self, payload: bytes, now_s: float) -> None:
+        read = self._reader.add if self._awaits_pieces else self._reader.begin
+        result = read(self._line.wallet, payload)
+        if isinstance(result, Request):
+            self._ask(result)
+            return
+        _store(self._wallet, result)
+        self._answered_at = now_s
+        self._on_status(result)
+
+    def _ask(self, request: Request) -> None:
+        line, self._awaits_pieces = self._line, not isinstance(request.asks, Query)
+        self._call = HostCall(
+            Topic(line.wallet.wallet_id, NO_ID), os.urandom(32), (line.host.identity,), encode(request)
+        )
+        line.connection.send(line.connection.client.call_host(self._call, now(), os.urandom(32)))
 
 
 def _store(wallet: SyncedWallet, status: Status) -> None:

@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from assent._client.channels.fetching import StatusReader
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
-from assent._client.channels.listing import ChannelList, channel_list, knows_members, read_status
+from assent._client.channels.listing import ChannelList, channel_list, knows_members
 from assent._client.channels.results import Channel
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -97,6 +98,7 @@ class HostLink:
     stand_in: CoordinatorEntry | None = None
     """Another coordinator to ask instead of the host. It can only list channels and close them by force."""
     search: HostSearch = field(default_factory=HostSearch)
+    reader: StatusReader = field(default_factory=StatusReader)
 
     @property
     def roster(self) -> Roster:
@@ -125,7 +127,10 @@ class HostLink:
         # The status may come before the links that prove a change of members.
         if not knows_members(self.newest, payload):
             self.connection.wait(lambda: knows_members(self.newest, payload), self.answer_s)
-        return read_status(self.newest, payload)
+        result = self.reader.begin(self.newest, payload)
+        while isinstance(result, Request):
+            result = self.reader.add(self.newest, self._call(result, NO_ID, MESSAGE_LIFE_MS))
+        return result
 
     def ask_about_host(
         self, asks: HostAsks, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS

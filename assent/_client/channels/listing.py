@@ -46,7 +46,8 @@ __all__ = [
     "channel_list",
     "dealing_key",
     "find_channel",
-    "read_status",
+    "invalid_account",
+    "verified",
 ]
 
 _PHASES = {
@@ -101,17 +102,21 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     offers: Offers = Offers()
 
 
-def read_status(wallet: Wallet, payload: bytes) -> Status:
-    """Parse a host's reply, and verify the certificate of its state. Raise Misbehaviour if either fails."""
+def verified(wallet: Wallet, status: Status) -> Status:
+    """Return a host's status. Raise Misbehaviour unless its state is certified."""
     try:
-        status = decode(payload, Status)
         check_certified(group_of(wallet).of_epoch(status.state.epoch), status.state, status.certificate)
     except (ValueError, Refusal) as fault:
-        raise Misbehaviour(
-            f"the host's account of the channels is invalid ({one_line(str(fault))}); check that machine",
-            code="channel-host-invalid",
-        ) from None
+        raise invalid_account(fault) from None
     return status
+
+
+def invalid_account(fault: Exception) -> Misbehaviour:
+    """Return the error for a host's reply that is malformed or false."""
+    return Misbehaviour(
+        f"the host's account of the channels is invalid ({one_line(str(fault))}); check that machine",
+        code="channel-host-invalid",
+    )
 
 
 def knows_members(wallet: Wallet, payload: bytes) -> bool:
@@ -129,7 +134,7 @@ def dealing_key(wallet: Wallet) -> str:
 
 
 def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
-    """Describe a status from `read_status`. A certified channel is listed even if the host leaves it out."""
+    """Describe a status from `verified`. A certified channel is listed even if the host leaves it out."""
     group, troubles = group_of(wallet).of_epoch(status.state.epoch), dict(status.troubles)
     hosted = {channel.channel: channel for channel in status.channels}
     hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]

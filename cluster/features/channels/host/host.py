@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TypeVar
 
+from cluster.features.channels.host.client_states import ClientStates
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.offers import offer_rule
@@ -51,7 +52,7 @@ class Host:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._peers = Peers()
+        self._peers, self._states = Peers(), ClientStates()
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}
         self._announced: dict[bytes, Announced] = {}
@@ -114,7 +115,7 @@ class Host:
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)
             with self._contained():
-                if (status := wallet.answer(request, message)) is not None:
+                if (status := self._states.answer(wallet.parts, wallet.answer, request, message)) is not None:
                     payload = encode_for(status, self._context.versions.revision(header.sender))
                     with suppress(ValueError):  # too large; the client reports that the host is silent
                         turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))

@@ -8,16 +8,18 @@ from dataclasses import dataclass
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import Action, Job, Worker
+from cluster.features.channels.host.log_reader import LogReader
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.records import HostRecords, Proposed, Reached, StatePiece, store
 from cluster.features.channels.host.rounds import RESEND_MS, Answers, Rounds
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import Acked, AskLog, Certified, Log, Propose
+from cluster.features.channels.protocol.orders import Acked, Certified, Log, Propose
 from lightning.group import Group
 from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
 from lightning.log.queries import has_uncounted_revocation
 from lightning.log.returning import sure_members
+from lightning.log.sizes import check_listed
 from lightning.log.state import State
 from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take
 from lightning.log.validator import apply, apply_steps, begin
@@ -55,6 +57,7 @@ class LogLeader:
         self._group, self._context, self._members = group, context, members
         self._rounds, self._records, self.leads = rounds, records, leads
         self.worker = Worker(self._choose)
+        self._reader = LogReader(group, context, rounds, records, self._adopt)
         self._queued: list[_Wish] = []
         self._flying: list[_Wish] = []
         self._is_read = self._is_checked = self._was_behind = self._is_current = False
@@ -154,11 +157,11 @@ class LogLeader:
     def gather(self) -> Job[dict[int, Log]]:
         """Ask all members for their logs, take the newest certified state, and return the valid replies."""
         self._read_at_ms = self._context.now_ms
-        answers = yield from self._rounds.ask(AskLog(), Log, need=self._group.n, is_valid=self._adopt)
-        for member, log in answers.good.items():
+        logs = yield from self._reader.read()
+        for member, log in logs.items():
             if log.state.height < self._records.state.height:
                 self._rounds.catch_up(member)
-        return answers.good
+        return logs
 
     def held_entries(self, logs: Iterable[Log]) -> list[Entry]:
         """Return the valid entries on top of the newest state that members hold, the most widely held first."""
@@ -291,6 +294,7 @@ class LogLeader:
 
         def is_valid(member: int, acked: Acked) -> bool:
             try:
+                check_listed(state, (acked.ack,))
                 check_ack(group, subject, acked.ack)
             except Refusal:
                 return False

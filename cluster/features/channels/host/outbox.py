@@ -74,6 +74,10 @@ class Outbox:
             if member in reachable:
                 self._send(member, orders, session_id)
 
+    def awaits(self, member: int, session_id: bytes) -> bool:
+        """Return True if a member has yet to answer this message."""
+        return (member, session_id) in self._sent
+
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Hand on the replies to one message. Return True if a round may be able to end."""
         _, askers = self._sent.pop((member, session_id), (0, []))

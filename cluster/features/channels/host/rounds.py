@@ -17,12 +17,15 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import (
     BEHIND,
     NOT_READY,
+    TOO_MANY,
     AskNonces,
     CatchUp,
     Order,
     Refused,
     Reply,
 )
+from cluster.features.channels.protocol.pieces import AskPieces
+from cluster.features.channels.protocol.transfer import Sender
 from lightning.group import Group
 from lightning.values import Refusal
 
@@ -47,7 +50,7 @@ class Answers(Generic[_R]):
         """File a member's reply. One that is not ready yet is asked again."""
         if isinstance(reply, Refused):
             self.refused[member] = reply
-            if reply.tag in {BEHIND, NOT_READY}:
+            if reply.tag in {BEHIND, NOT_READY, TOO_MANY}:
                 return
         elif isinstance(reply, kind) and is_valid(member, reply):
             self.good[member] = reply
@@ -73,6 +76,7 @@ class Rounds:
         self._group, self._context, self._members, self._records = group, context, members, records
         self._outbox = Outbox(group, context, members)
         self._caught_up_ms: dict[int, int] = {}
+        self._sender = Sender()
 
     def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
         """Send orders in a message of their own to those of `members` that can be reached."""
@@ -92,7 +96,9 @@ class Rounds:
         last_ms = self._caught_up_ms.get(member, now_ms - _CATCH_UP_EVERY_MS)
         if records.certificate is not None and now_ms - last_ms >= _CATCH_UP_EVERY_MS:
             self._caught_up_ms[member] = now_ms
-            self.tell((member,), CatchUp(records.state, records.certificate))
+            self.tell(
+                (member,), self._sender.offer(member, CatchUp(records.state, records.certificate), now_ms)
+            )
 
     def call_roll(self) -> None:
         """Send the members that have not been heard lately an order that changes nothing, so that they answer."""
@@ -102,9 +108,18 @@ class Rounds:
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Keep a member's replies for the rounds that wait for them. Return False if they can wait for others."""
         tags = [reply.tag for reply in replies if isinstance(reply, Refused)]
+        asks = [reply for reply in replies if isinstance(reply, AskPieces)]
+        if asks and self._outbox.awaits(member, session_id):
+            self._send_pieces(member, asks[-1])
         if BEHIND in tags:
             self.catch_up(member)
-        return self._outbox.take_replies(member, session_id, replies) or bool(tags)
+        return self._outbox.take_replies(member, session_id, replies) or bool(tags or asks)
+
+    def _send_pieces(self, member: int, ask: AskPieces) -> None:
+        if (certificate := self._records.certificate) is not None:
+            newest = CatchUp(self._records.state, certificate)
+            for order in self._sender.answer(member, ask, newest, self._context.now_ms):
+                self.tell((member,), order)
 
     def ask(
         self,

@@ -1,4 +1,4 @@
-"""What a channel wallet's members tell each other. They also send `CatchUp`, `Publish` and `ShowRevocation`."""
+"""What a channel wallet's members tell each other. They also send states, `Publish` and `ShowRevocation`."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ from msgspec import Meta
 from cluster.features.channels.protocol.orders import AskClaimNonces, AskExit, Reply, SignClaim
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.openings import SignedOpenings
-from lightning.log.sizes import MAX_ACCEPTED_PARTS
 from lightning.log.steps import Certificate, Entry
 from lightning.values import MAX_CHANNELS, MAX_MEMBERS, U63, Bytes32, Member, Value
 from lightning.views import Claim
 
-MAX_TXIDS, MAX_PREIMAGES = 1_024, 2_048
+MAX_TXIDS, MAX_PREIMAGES, MAX_OPENINGS = 1_024, 2_048, 300
 
 _ByChannel = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)]
 
@@ -40,7 +39,7 @@ class Summary(Value, frozen=True, tag="summary"):
     secrets: _ByChannel = ()
     """The secrets of the peers' mined commitments that its certified state lacks."""
     preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_PREIMAGES)] = ()
-    openings: Annotated[tuple[tuple[Bytes32, SignedOpenings], ...], Meta(max_length=MAX_ACCEPTED_PARTS)] = ()
+    openings: Annotated[tuple[tuple[Bytes32, SignedOpenings], ...], Meta(max_length=MAX_OPENINGS)] = ()
     """By payment hash, the openings of accepted invoices whose preimage it lacks."""
 
 

@@ -19,6 +19,7 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
+from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import OurCommitment, Proposal, State
 from lightning.log.steps import (
@@ -260,6 +261,8 @@ class ShowRevocation(Value, frozen=True, tag="show-revocation"):
 Order = (
     AskLog
     | CatchUp
+    | AskPieces
+    | Pieces
     | Propose
     | Certified
     | AskVerdict
@@ -310,6 +313,9 @@ NONCES_GONE = "nonces-gone"
 NOT_READY = "not-ready"
 """The member may agree later: it is starting, or its view of the chain is not there yet."""
 
+TOO_MANY = "channel-orders-too-many"
+"""The order, or its reply, needs another message."""
+
 UNDECIDED = "payment-undecided"
 """The member's policy waits for people, a delay or the other members' approvals."""
 
@@ -320,6 +326,8 @@ class Log(Value, frozen=True, tag="log"):
     state: State
     certificate: Certificate | None = None
     pending: Entry | None = None
+    in_pieces: bool = False
+    """True if `state` only stands for one that `AskPieces` fetches."""
 
 
 class Acked(Value, frozen=True, tag="acked"):
@@ -376,6 +384,8 @@ Reply = (
     Done
     | Refused
     | Log
+    | AskPieces
+    | Pieces
     | Acked
     | Judged
     | PaymentJudged

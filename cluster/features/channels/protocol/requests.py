@@ -14,6 +14,7 @@ from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.closes import CloseProgress
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.reports import BookBits, Dealers
 from cluster.features.channels.protocol.revisions import SINCE_14
 from lightning.book import BookHeader
@@ -52,7 +53,10 @@ PEER_AHEAD = "peer-ahead"
 AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
 """The tags of the troubles that warn against a forced close."""
 
-MAX_SHOWN = 4 * MAX_CHANNELS
+MAX_ENDED = 96
+"""For how many channels that have ended a status always has room."""
+
+MAX_SHOWN = MAX_CHANNELS + MAX_ENDED
 
 
 class Query(Value, frozen=True, tag="query"):
@@ -120,6 +124,7 @@ class Request(Value, frozen=True):
 
     asks: (
         Query
+        | AskPieces
         | BookPiece
         | OpenChannel
         | TryChannel
@@ -197,3 +202,5 @@ class Status(Value, frozen=True):
     """The largest book that enough members accept, if they have said so."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
     """A host that sends it also takes `AcceptChannels`."""
+    in_pieces: bool = False
+    """True if `state` only stands for one that `AskPieces` fetches."""

@@ -13,10 +13,12 @@ from cluster.features.channels.protocol.orders import (
     MAX_ALIKE,
     MAX_ORDERS,
     NONCES_GONE,
+    TOO_MANY,
     Order,
     Refused,
     Reply,
 )
+from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Replies
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import KINDS, Kind
@@ -24,7 +26,6 @@ from cluster.signer.node.vault import NoncesGone
 from lightning.values import Refusal, Value, decode, encode
 
 INVALID = "channel-order-invalid"
-TOO_MANY = "channel-orders-too-many"
 NOT_A_MEMBER = "channel-wallet-unknown"
 
 _PER_PAYMENT = orders.AskPayment | orders.AskLapsed | orders.AskPreimage | orders.ShowPreimage
@@ -91,6 +92,8 @@ def reply_to(order: Order, obey: Callable[[Order], Reply]) -> Reply:
 def _channel_of(order: Order) -> bytes:
     match order:
         case orders.AskLog() | orders.CatchUp() | orders.Propose() | orders.Certified():
+            return b""
+        case AskPieces() | Pieces():
             return b""
         case orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
             return b""

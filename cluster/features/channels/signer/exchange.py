@@ -23,12 +23,14 @@ from cluster.features.channels.protocol.orders import (
     Reply,
     ShowRevocation,
 )
+from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.signer.batches import reply_to
 from cluster.features.channels.signer.fellows import Fellow, Fellows
 from cluster.features.channels.signer.leading import Leader
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.shown_entries import with_shown
+from cluster.features.channels.signer.state_offers import StateOffers
 from cluster.features.channels.signer.summaries import Summaries
 from cluster.protocol.machine.turn import Turn
 from lightning.log.queries import known_preimages
@@ -67,7 +69,8 @@ class Exchange:
 
     def __init__(self, member: Member, fellows: Fellows) -> None:
         self._member, self._membership, self._fellows = member, member.membership, fellows
-        self._summaries, self._leader = Summaries(member), Leader(member, fellows)
+        self._offers = StateOffers(member.membership, fellows)
+        self._summaries, self._leader = Summaries(member), Leader(member, fellows, self._offers)
         self._talks: dict[bytes, _Talk] = {}
         self.heard: dict[bytes, Heard] = {}
         self._look_at_ms, self._has_heard = 0, False
@@ -95,6 +98,8 @@ class Exchange:
 
         on(Summary, lambda it, *args: it._take_summary(*args), 2, guests=True)
         on(CatchUp, lambda it, *args: it._take_log(*args), 2, guests=True)
+        on(Pieces, lambda it, *args: it._take_log(*args), 4, guests=True)
+        on(AskPieces, lambda it, *args: it._offers.answer(*args), 3, guests=True)
         on(ShownEntry, lambda it, *args: it._take_entry(*args), 1)
         on(Publish, lambda it, *args: it._take_stored(*args), 20)
         on(ShowRevocation, lambda it, *args: it._take_stored(*args), 20)
@@ -144,10 +149,11 @@ class Exchange:
             if now_ms < talk.free_ms:
                 return talk.free_ms
             talk.unanswered, talk.free_ms = None, now_ms + PAUSE_MS
+            if theirs is not None and summaries.missed_by(theirs):
+                self._offers.offer(fellow, turn)
             if self._index(fellow) is None:
-                self._fellows.send(fellow, turn, *(summaries.state_for(theirs) if theirs else ()))
                 return now_ms + IDLE_MS
-            items = [] if theirs is None else summaries.lacking_in(theirs)
+            items = [] if theirs is None else summaries.lacking_in(theirs, now_ms)
             if is_due or not (theirs and theirs.is_reply):
                 items.append(summaries.own(is_reply=not talk.has_news and theirs is not None))
                 talk.has_news, talk.told_ms = False, now_ms
@@ -182,12 +188,15 @@ class Exchange:
             with suppress(Refusal):
                 member.approve_exit(channel_id, request, turn)
 
-    def _take_log(self, sender: Fellow, order: CatchUp, turn: Turn) -> None:
-        if order.state.height > self._membership.state.height:
-            self._obey(sender, order, turn)
-            if self._membership.state.height == order.state.height:
-                self._summaries.caught_up()
-                self._tell_all()
+    def _take_log(self, sender: Fellow, order: CatchUp | Pieces, turn: Turn) -> None:
+        height = self._membership.state.height
+        if isinstance(order, CatchUp) and order.state.height <= height:
+            return
+        if isinstance(reply := self._obey(sender, order, turn), AskPieces):
+            self._fellows.send(sender, turn, reply)
+        if self._membership.state.height > height:
+            self._summaries.caught_up()
+            self._tell_all()
 
     def _take_entry(self, sender: Fellow, item: ShownEntry, turn: Turn) -> None:
         membership = self._membership

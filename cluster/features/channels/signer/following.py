@@ -15,6 +15,8 @@ from cluster.features.channels.protocol.orders import (
     Place,
     Propose,
 )
+from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.transfer import Receiver, Source, travels_whole
 from cluster.features.channels.signer.continuity import RECORDS_LOST
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
@@ -52,14 +54,26 @@ class Follower:
         self._membership = membership
         self._secrets, self._check = secrets, check
         self.listeners: list[Listener] = []
+        self.source, self.receiver = Source(), Receiver()
         self._free_entries = MAX_FREE_ENTRIES
         self._paid_until_ms = 0
         """The monotonic time at which the allowance of storage will be full again."""
 
-    def log(self) -> Log:
+    def log(self, reader: bytes, turn: Turn) -> Log:
         """Return the newest certified state, and the acknowledged entry on top of it."""
         held = self._membership.promises
-        return Log(held.state, held.certificate, None if held.pending is None else held.pending.entry)
+        pending = None if held.pending is None else held.pending.entry
+        if held.certificate is None or travels_whole(held.state):
+            return Log(held.state, held.certificate, pending)
+        named = self.source.keep(reader, held.state, held.certificate, turn.now.monotonic_ms)
+        return Log(named, held.certificate, pending, in_pieces=True)
+
+    def take_pieces(self, sender: bytes, part: Pieces, turn: Turn) -> AskPieces:
+        """Collect a part of a newer state. Nothing is stored or used before the state is whole."""
+        ask, whole = self.receiver.take(self._membership.group, self._membership.state, sender, part)
+        if whole is not None:
+            self.catch_up(whole, turn)
+        return ask
 
     def catch_up(self, order: CatchUp, turn: Turn) -> Done:
         """Take a newer certified state. A member that lost records does so too, since its claims need one."""

@@ -15,7 +15,6 @@ from cluster.features.channels.protocol.exits import complete_exit, latest_take
 from cluster.features.channels.protocol.orders import (
     AskClaimNonces,
     AskExit,
-    CatchUp,
     ExitOpening,
     Order,
     Publish,
@@ -25,6 +24,7 @@ from cluster.features.channels.signer.batches import reply_to
 from cluster.features.channels.signer.fellows import Fellow, Fellows
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.patience import Patience
+from cluster.features.channels.signer.state_offers import StateOffers
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.wallets.frost import FrostKey
 from lightning.log.steps import Entry
@@ -48,7 +48,8 @@ class _Exit:
 class Leader:
     """One member's part as a leader in one wallet. It stores nothing, since fellows repeat their summaries."""
 
-    def __init__(self, member: Member, fellows: Fellows) -> None:
+    def __init__(self, member: Member, fellows: Fellows, offers: StateOffers) -> None:
+        self._offers = offers
         self._member, self._membership, self._fellows = member, member.membership, fellows
         key = self._membership.wallet.key
         assert isinstance(key, FrostKey)  # only such a wallet has channels
@@ -116,10 +117,10 @@ class Leader:
     def _catch_up(self, turn: Turn) -> None:
         """Send the certified state, or a host that keeps the log moving could keep a member on an older lock."""
         membership = self._membership
-        for index, (summary, _) in self._heard.items():
-            is_behind = index != membership.index and summary.height < membership.state.height
-            if is_behind and membership.certificate:
-                self._send(index, CatchUp(membership.state, membership.certificate), turn)
+        for fellow in self._fellows.connected(membership.wallet_id, turn.now.monotonic_ms):
+            heard = self._heard.get(membership.group.members.index(fellow.identity))
+            if heard is not None and heard[0].height < membership.state.height:
+                self._offers.offer(fellow, turn)
 
     def _ask_exit(self, channel_id: bytes, exit_: _Exit, turn: Turn) -> None:
         exit_.ask_at_ms = turn.now.monotonic_ms + ASK_AGAIN_MS

@@ -11,6 +11,7 @@ from cluster.features.channels.protocol import hosts, orders
 from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.handover import HandoverOrder
 from cluster.features.channels.protocol.orders import Done, Order, Reply
+from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.coming_back import ComingBack
@@ -60,6 +61,8 @@ _SUSPENDED = "this node's owner has suspended the host, so channels can only be 
 _OfAnyCoordinator = (
     orders.AskLog
     | orders.CatchUp
+    | AskPieces
+    | Pieces
     | orders.AskExit
     | orders.AskPreimage
     | orders.AskClaimNonces
@@ -267,7 +270,11 @@ class Member:
     def _obey_anybody(self, coordinator: bytes, order: _OfAnyCoordinator, turn: Turn) -> Reply:
         match order:
             case orders.AskLog():
-                return self.follower.log()
+                return self.follower.log(coordinator, turn)
+            case AskPieces():
+                return self.follower.source.answer(coordinator, order, turn.now.monotonic_ms)
+            case Pieces():
+                return self.follower.take_pieces(coordinator, order, turn)
             case orders.CatchUp():
                 return self.follower.catch_up(order, turn)
             case orders.AskExit():

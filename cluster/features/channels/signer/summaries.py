@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.claims import output_of
-from cluster.features.channels.protocol.exchange import MAX_PREIMAGES, MAX_TXIDS, Summary
-from cluster.features.channels.protocol.orders import CatchUp, Publish, ShowRevocation
+from cluster.features.channels.protocol.exchange import MAX_OPENINGS, MAX_PREIMAGES, MAX_TXIDS, Summary
+from cluster.features.channels.protocol.fair_shares import in_turn
+from cluster.features.channels.protocol.orders import Publish, ShowRevocation
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.patience import Patience
@@ -24,6 +25,12 @@ HEAD_START_MS = 15_000
 
 STEP_MS = 5_000
 """For how long at least the host alone passes on a certified state. Whoever skips its entry makes no nonce for it."""
+
+TURN_MS = 10_000
+"""How long one part of a list that is too long is told, before the next part."""
+
+_MAX_PUBLISHED = 200
+"""The most transactions at once. A fellow takes so many in one turn, and would drop the same others each time."""
 
 
 class Summaries:
@@ -64,8 +71,10 @@ class Summaries:
             requests=tuple(pair for pair in member.exit_requests.items() if pair[0] in exiting),
             claims=tuple(claim for claim in report.claims if output_of(claim) in late),
             secrets=tuple(outlook.uncertified_secrets if outlook else ())[:MAX_CHANNELS],
-            preimages=tuple(member.claiming.preimages.lacking_in_log())[:MAX_PREIMAGES],
-            openings=openings,
+            preimages=in_turn(
+                list(member.claiming.preimages.lacking_in_log()), MAX_PREIMAGES, now_ms // TURN_MS
+            ),
+            openings=in_turn(openings, MAX_OPENINGS, now_ms // TURN_MS),
         )
         return (self._needs, self._has_late_entry) != before
 
@@ -98,26 +107,16 @@ class Summaries:
         """Return how many entries a fellow has missed, without those that the host may still bring it."""
         return max(0, self._heights[0] - theirs.height) if self._heights else 0
 
-    def state_for(self, theirs: Summary) -> list[Value]:
-        """Return the certified state, if the fellow with this summary is behind."""
-        membership, is_behind = self._membership, self.missed_by(theirs) > 0
-        return (
-            [CatchUp(membership.state, membership.certificate)]
-            if is_behind and membership.certificate
-            else []
-        )
-
-    def lacking_in(self, theirs: Summary) -> list[Value]:
-        """Return all that the fellow with this summary lacks, each after what it rests on."""
-        items, membership = self.state_for(theirs), self._membership
-        if items or theirs.height == membership.state.height:
-            known = set() if items else set(theirs.acked)
+    def lacking_in(self, theirs: Summary, now_ms: int) -> list[Value]:
+        """Return what the fellow with this summary lacks beside the state, each after what it rests on."""
+        items, membership, is_behind = list[Value](), self._membership, self.missed_by(theirs) > 0
+        if is_behind or theirs.height == membership.state.height:
+            known = set() if is_behind else set(theirs.acked)
             items += [each.item(membership.group) for each in self._entries() if acked_by((each,)) - known]
         items += map(ShowRevocation, outdating(membership))
         txids = set(theirs.txids)
-        return items + [
-            Publish(key, tx.to_bytes()) for key, tx in self._transactions() if tx.txid() not in txids
-        ]
+        lacking = [Publish(key, tx.to_bytes()) for key, tx in self._transactions() if tx.txid() not in txids]
+        return [*items, *in_turn(lacking, _MAX_PUBLISHED, now_ms // TURN_MS)]
 
     def _entries(self) -> tuple[Shown, ...]:
         return with_own(self._membership.shown, self._membership.pending if self._has_late_entry else None)

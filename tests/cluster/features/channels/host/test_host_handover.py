@@ -6,7 +6,7 @@ from worlds.channel_changes import MORE, Changing, dealt
 from worlds.channel_members import HOST, OTHER
 from worlds.spends import STRANGER
 
-from assent._client.channels.listing import channel_list, read_status
+from assent._client.channels.listing import channel_list, verified
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.handover import (
     AskHandover,
@@ -23,7 +23,6 @@ from cluster.protocol.wallets.origin import as_in
 from cluster.signer.node.dealing import Hold
 from lightning.log.steps import Entry, Handover, Resume
 from lightning.log.tags import Tag
-from lightning.values import encode
 from policy.judging.channel_tags import EXIT_COIN, PAYMENT_LAPSED
 from taproot import Payment, build_psbt
 
@@ -54,7 +53,7 @@ def listed(cluster):
     roster = cluster.board("client").roster
     wallet = as_in(roster, cluster.wallet)
     assert wallet.holders is not None
-    return channel_list(wallet, roster, read_status(wallet, encode(cluster.status()))).members
+    return channel_list(wallet, roster, verified(wallet, cluster.status())).members
 
 
 def test_the_channel_pays_and_closes_with_the_newcomer_in_the_quorum():

@@ -1,0 +1,42 @@
+"""Chooses what goes into a bounded list, such that no channel can keep another's items out of it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Sequence
+from typing import TypeVar
+
+from lightning.log.sizes import max_channels
+from lightning.log.state import State
+from lightning.views import Claim
+
+_T = TypeVar("_T")
+
+
+def fair_share(items: Sequence[_T], most: int, channel_of: Callable[[_T], Hashable]) -> tuple[_T, ...]:
+    """Return at most so many items in their order: each channel's first, then each one's second, and so on."""
+    if len(items) <= most:
+        return tuple(items)
+    counts, ranks = Counter[Hashable](), []
+    for channel in map(channel_of, items):
+        counts[channel] += 1
+        ranks.append(counts[channel])
+    chosen = sorted(range(len(items)), key=ranks.__getitem__)[:most]
+    return tuple(items[place] for place in sorted(chosen))
+
+
+def in_turn(items: Sequence[_T], most: int, turn: int) -> tuple[_T, ...]:
+    """Return at most so many items. Each turn continues where the one before has ended."""
+    start = turn * most % len(items) if len(items) > most else 0
+    return (*items[start:], *items[:start])[:most]
+
+
+def claims_to_report(state: State, claims: Sequence[Claim], tip: int) -> tuple[Claim, ...]:
+    """Return the claims for a report. The others wait until these are signed.
+
+    Claims of several HTLCs are large, so only some fit, and others come first after each block.
+    """
+    most = max_channels(state)
+    large = set(in_turn([claim for claim in claims if len(claim.htlcs) > 1], most // 4, tip))
+    fitting = [claim for claim in claims if len(claim.htlcs) <= 1 or claim in large]
+    return fair_share(fitting, 3 * most, lambda claim: claim.channel)
