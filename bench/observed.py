@@ -71,7 +71,7 @@ class _Observed(World):
         """Record the step's commit, then perform the step."""
         if step.store:
             kinds = tuple(record.kind for record in step.store)
-            self.commits.append((name, kinds, tuple(len(record.body) for record in step.store)))
+            self.commits.append((name, kinds, tuple(len(record.body + record.side) for record in step.store)))
         super().perform(name, step)
 
 

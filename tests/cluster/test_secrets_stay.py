@@ -189,7 +189,7 @@ def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message
 
     said = b"".join(out.letter for seat in world.seats.values() for out in seat.said)
     kept = [file.read_bytes() for file in tmp_path.rglob("*") if file.is_file()]
-    kept += [record.body for seat in world.seats.values() for record in seat.disk]
+    kept += [record.body + record.side for seat in world.seats.values() for record in seat.disk]
     kept += [notice.text.encode() for seat in world.seats.values() for notice in seat.told]
     everything = b"".join((said, *kept))
     for share in shares | dealt:

@@ -8,12 +8,14 @@ database, and the boot ids in its messages.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import combinations
 
 from cluster.features.audit.rebuilt import lost_boots, report_rebuilds
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
+from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.log import Head, record_hash
 
@@ -48,6 +50,13 @@ def _check_log(chain: RecordLog, result: Result) -> None:
             result.findings.append(Finding(chain.name, chain.file, text, row.height))
             break
         head = Head(head.height + 1, expected)
+    gaps = Gaps()
+    for row in chain.source.rows:
+        with suppress(ValueError):  # a malformed deletion explains no gap
+            gaps.add([row.record])
+    if (lost := gaps.first()) is not None:
+        text = "a record's data is altered, or missing without a deletion"
+        result.findings.append(Finding(chain.name, chain.file, text, lost))
     for height, why in chain.senseless:
         result.findings.append(Finding(chain.name, chain.file, f"a record is malformed ({why})", height))
     for _, record in chain.of(QuarantineRecord):

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from msgspec.structs import replace
+
 from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import GENESIS, Body, Head, Record, record_hash
 from cluster.protocol.records.table import read
@@ -106,7 +108,8 @@ class RecordLog:
         """Return True if this log is a prefix of `other`."""
         mine, theirs = self.source.rows, other.source.rows
         return len(mine) <= len(theirs) and all(
-            (a.record, a.hash) == (b.record, b.hash) for a, b in zip(mine, theirs, strict=False)
+            (replace(a.record, side=b""), a.hash) == (replace(b.record, side=b""), b.hash)
+            for a, b in zip(mine, theirs, strict=False)
         )
 
 

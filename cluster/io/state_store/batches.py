@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -19,6 +19,9 @@ BATCH_BYTES = 63 * 1024
 RECORD_OVERHEAD = 128
 """An upper bound on the bytes that a record takes in a batch, in addition to its body."""
 
+_WITH_SIDE = b"\xc1S"
+"""The start of a stored body that has the length of the record's body (4 bytes), that body, and its side data."""
+
 Height = Annotated[int, Meta(ge=0, le=2**53)]
 
 
@@ -28,6 +31,17 @@ class _BatchRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     kind: Annotated[str, Meta(min_length=1, max_length=64)]
     wallet_id: Bytes32
     body: bytes
+
+    @classmethod
+    def of(cls, record: Record) -> _BatchRecord:
+        start = _WITH_SIDE + len(record.body).to_bytes(4) if record.side else b""
+        return cls(record.kind, record.wallet_id, start + record.body + record.side)
+
+    def record(self, *, with_side: bool = True) -> Record:
+        if not self.body.startswith(_WITH_SIDE):
+            return Record(self.kind, self.wallet_id, self.body)
+        end = 6 + int.from_bytes(self.body[2:6])
+        return Record(self.kind, self.wallet_id, self.body[6:end], self.body[end:] if with_side else b"")
 
 
 class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -46,7 +60,14 @@ class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     @property
     def records(self) -> tuple[Record, ...]:
         """The batch's records, in order."""
-        return tuple(Record(stored.kind, stored.wallet_id, stored.body) for stored in self.kept)
+        return tuple(stored.record() for stored in self.kept)
+
+    def without(self, heights: Container[int]) -> Batch:
+        """Return the batch without the side data of the records at these heights."""
+        placed = enumerate(self.kept, self.first)
+        return _with_records(
+            self, [_BatchRecord.of(it.record(with_side=at not in heights)) for at, it in placed]
+        )
 
 
 class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -63,7 +84,7 @@ class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 def record_size(record: Record) -> int:
     """Return an upper bound on the bytes that a record takes in a batch."""
-    return len(record.body) + RECORD_OVERHEAD
+    return len(record.body) + len(record.side) + RECORD_OVERHEAD
 
 
 _NO_BATCH = Batch(0, 0, GENESIS, ())
@@ -96,7 +117,7 @@ class Position:
             if kept and size + record_size(record) > BATCH_BYTES:
                 full.append((_with_records(last, kept), version))
                 last, version, kept, size = Batch(last.index + 1, end.height, end.hash, ()), 0, [], 0
-            kept.append(_BatchRecord(record.kind, record.wallet_id, record.body))
+            kept.append(_BatchRecord.of(record))
             size += record_size(record)
             end = end.after([record])
         last = _with_records(last, kept)

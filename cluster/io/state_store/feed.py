@@ -9,6 +9,7 @@ from typing import Protocol
 
 from cluster.io.state_store.batches import record_size
 from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.snapshots import DELETION
 
 __all__ = ["RecordLog", "Feed"]
 
@@ -79,6 +80,8 @@ class Feed:
                 record = self._records.popleft()
                 size += record_size(record)
                 taken.append(record)
+                if record.kind == DELETION:  # its write also replaces older batches
+                    break
             self._bytes -= size
             return tuple(taken)
 

@@ -93,6 +93,7 @@ class Mirror:
         self._judged = threading.Event()
         self._stopping = threading.Event()
         self._position = Position()
+        self._taken: tuple[Record, ...] = ()
         self._attempt: Attempt | None = None
         self._thread = threading.Thread(target=self._run, name="state-store", daemon=True)
 
@@ -216,17 +217,19 @@ class Mirror:
             self._looked.set()
         self._judged.wait()
         while self._state.finding is None and not self._stopping.is_set():
-            if self._attempt is None and not self._prepare():
+            if self._attempt is None and not self._prepare(store):
                 if self._feed.finished:
                     return
                 continue
             self._write(store)
 
-    def _prepare(self) -> bool:
+    def _prepare(self, store: StateStore) -> bool:
         """Build the next write from the queued records. Return False if there are none."""
-        records = self._feed.take(WRITE_BYTES, wait_s=1.0)
+        # A deletion reads the store. If that fails, the same records are prepared again.
+        records = self._taken = self._taken or self._feed.take(WRITE_BYTES, wait_s=1.0)
         if records:
-            self._attempt = self._writer.attempt(self._position, records, time.time_ns() // 1_000_000)
+            self._attempt = self._writer.deleting(store, self._position, records, time.time_ns() // 1_000_000)
+        self._taken = ()
         return bool(records)
 
     def _write(self, store: StateStore) -> None:

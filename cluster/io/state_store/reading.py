@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -15,7 +16,7 @@ from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.log import GENESIS, Head
 
-__all__ = ["Found", "look", "own_names", "read_chain"]
+__all__ = ["Found", "batches_with", "look", "own_names", "read_chain"]
 
 TRIES = 5
 """How many times to read the head and last batch when a concurrent write makes them inconsistent."""
@@ -62,6 +63,18 @@ def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None])
         take(batch)
         end = end.after(batch.records)
     return stored
+
+
+def batches_with(
+    store: StateStore, sealer: Sealer, count: int, heights: Sequence[int]
+) -> Iterator[tuple[Batch, int]]:
+    """Yield, with their versions, those of the first `count` batches that span these ascending heights."""
+    after = bisect_right(range(count), heights[0], key=lambda index: _batch(store, sealer, index)[0].first)
+    for index in range(max(0, after - 1), count):
+        batch, version = _batch(store, sealer, index)
+        if batch.first > heights[-1]:
+            return
+        yield batch, version
 
 
 def own_names(sealer: Sealer, listed: int) -> frozenset[str]:

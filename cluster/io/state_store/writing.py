@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from cluster.io.state_store.batches import Position, StoreHead
-from cluster.io.state_store.protocol import KeyValue
+from cluster.io.state_store.batches import Batch, Position, StoreHead
+from cluster.io.state_store.protocol import KeyValue, StateStore
+from cluster.io.state_store.reading import batches_with
 from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 from cluster.protocol.keys.sealed import NONCE_BYTES
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.deletions import deleted_by
 from cluster.protocol.records.log import Record
 
 __all__ = ["Attempt", "Entropy", "Writer"]
@@ -37,7 +39,23 @@ class Writer:
 
     def attempt(self, position: Position, records: Sequence[Record], at_ms: int) -> Attempt:
         """Prepare the upload that appends `records` (not empty) to a remote backup that now ends at `position`."""
-        batches, after = position.after(records)
+        return self._attempt(position, *position.after(records), at_ms)
+
+    def deleting(
+        self, store: StateStore, position: Position, records: Sequence[Record], at_ms: int
+    ) -> Attempt:
+        """Prepare an upload like `attempt`, which also removes the side data that the last record deletes."""
+        if not (heights := deleted_by(records[-1])):
+            return self.attempt(position, records, at_ms)
+        (batches, after), gone = position.after(records), set(heights)
+        older = batches_with(store, self.sealer, batches[0][0].index, heights)
+        changed = [(less, version) for batch, version in older if (less := batch.without(gone)) != batch]
+        changed += [(batch.without(gone), version) for batch, version in batches]
+        return self._attempt(position, changed, replace(after, last=changed[-1][0]), at_ms)
+
+    def _attempt(
+        self, position: Position, batches: Sequence[tuple[Batch, int]], after: Position, at_ms: int
+    ) -> Attempt:
         items = [self._seal(batch_role(batch.index), replaces, encode(batch)) for batch, replaces in batches]
         return Attempt((*items, self._head(after, position.head_version, at_ms)), after)
 

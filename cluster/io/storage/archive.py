@@ -96,6 +96,11 @@ class Archive:
         snapshot = self._store.snapshot
         return self._store.height - snapshot.height >= max(EVERY, len(snapshot.standing))
 
+    def unmark(self, deleted: dict[int, Record]) -> None:
+        """Remove from the index the records at these heights, given as they were before their deletion."""
+        gone = [(mark, height) for height, record in deleted.items() for mark in marks_of(record)]
+        self._index.add((), self._index.upto, gone)
+
     def close(self) -> None:
         """Close the index. The store stays open."""
         self._index.close()

@@ -68,8 +68,10 @@ class Index:
         """The number of records indexed so far, and the hash of the last of them."""
         return self._upto
 
-    def add(self, marked: Iterable[tuple[bytes, int]], upto: Head) -> None:
-        """Add (look-up key, record number) pairs. `upto` is the count and last hash of the records now indexed.
+    def add(
+        self, marked: Iterable[tuple[bytes, int]], upto: Head, gone: Iterable[tuple[bytes, int]] = ()
+    ) -> None:
+        """Add (look-up key, record number) pairs, and remove those that are `gone`. `upto` is the head now indexed.
 
         Raise StorageFault if the write fails. The process must then exit, and the next start rebuilds the
         index.
@@ -77,6 +79,7 @@ class Index:
         try:
             self._connection.execute("BEGIN IMMEDIATE")
             self._connection.executemany("INSERT OR IGNORE INTO found VALUES (?, ?)", marked)
+            self._connection.executemany("DELETE FROM found WHERE mark = ? AND height = ?", gone)
             self._connection.execute("INSERT OR REPLACE INTO upto VALUES (1, ?, ?)", (upto.height, upto.hash))
             self._connection.execute("COMMIT")
         except sqlite3.Error as error:

@@ -12,14 +12,17 @@ from pathlib import Path
 
 from cluster.errors import StateError
 from cluster.io.storage.files import read_private
+from cluster.io.storage.side_table import unchecked
 from cluster.io.storage.store import (
     APPLICATION_ID,
     MAX_BODY_BYTES,
     SCHEMA_VERSION,
+    SIDE_SCHEMA,
     connect,
     layout_is_ours,
     prepare,
     record_table_is_ours,
+    side_layout,
 )
 from cluster.io.storage.witness import WITNESS_BYTES, Witness
 from cluster.protocol.records.log import Head, Record
@@ -93,9 +96,9 @@ def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChai
     if connection.execute("PRAGMA application_id").fetchone()[0] != APPLICATION_ID:
         raise StateError(f"{path}: not an Assent database", code="not-a-database")
     version = connection.execute("PRAGMA user_version").fetchone()[0]
-    if version != SCHEMA_VERSION:
+    if version not in (SCHEMA_VERSION, SIDE_SCHEMA):
         raise StateError(
-            f"{path}: has schema {version}, but this program audits schema {SCHEMA_VERSION}",
+            f"{path}: has schema {version}, but this program audits schema {SCHEMA_VERSION} and {SIDE_SCHEMA}",
             code="unsupported-version",
         )
     if not record_table_is_ours(connection):
@@ -106,6 +109,7 @@ def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChai
 
 
 def _rows(path: Path, connection: sqlite3.Connection) -> Iterator[StoredRow]:
+    has_side = bool(side_layout(connection))
     query = "SELECT height, wallet_id, kind, body, prev, hash FROM record ORDER BY height"
     for height, wallet_id, kind, body, prev, stored_hash in connection.execute(query):
         if not (
@@ -117,4 +121,7 @@ def _rows(path: Path, connection: sqlite3.Connection) -> Iterator[StoredRow]:
             raise StateError(
                 f"{path}: record {height} is malformed; the database was altered", code="database-altered"
             )
-        yield StoredRow(height, Record(kind, wallet_id, body), prev, stored_hash)
+        record = Record(kind, wallet_id, body)
+        if has_side and record.names_side:
+            record = unchecked(connection, height, record)
+        yield StoredRow(height, record, prev, stored_hash)

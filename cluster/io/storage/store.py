@@ -24,6 +24,7 @@ from cluster.io.storage.verifying import (
     Snapshot,
     Verified,
     hash_at,
+    record_in,
     row_at,
     row_hash_matches,
     stream,
@@ -31,14 +32,15 @@ from cluster.io.storage.verifying import (
 )
 from cluster.io.storage.witness import Witness
 from cluster.protocol.records.log import Head, Record, record_hash
+from cluster.protocol.records.snapshots import DELETION
 
 __all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
 
 APPLICATION_ID = 0x41535354
 """The SQLite application id of a record log (`ASST`)."""
 
-SCHEMA_VERSION = 1
-"""The schema version that this program reads and writes."""
+SCHEMA_VERSION, SIDE_SCHEMA = 1, 2
+"""The schema of a new log, and that of one with `_SIDE_LAYOUT`, which the first commit with side data adds."""
 
 MAX_BODY_BYTES = 4 * 1024 * 1024
 """The maximum size of a record's body."""
@@ -74,6 +76,10 @@ BEGIN SELECT RAISE(ABORT, 'records are never removed'); END""",
     """CREATE TRIGGER record_follows_the_last BEFORE INSERT ON record
 WHEN NEW.height IS NOT (SELECT coalesce(max(height) + 1, 0) FROM record)
 BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
+)
+_SIDE_LAYOUT = (
+    "CREATE TABLE side (height INTEGER PRIMARY KEY, body BLOB NOT NULL)",
+    "CREATE TABLE deleted (height INTEGER PRIMARY KEY, deletion INTEGER NOT NULL)",
 )
 
 
@@ -169,7 +175,7 @@ class Store:
             connection.close()
             raise
         try:
-            witnessed = witness.read() if version == SCHEMA_VERSION else Head()
+            witnessed = witness.read() if version >= SCHEMA_VERSION else Head()
             verification = verified(path, connection, witnessed, known or Head())
             witness.write(verification.head)
         except BaseException as error:
@@ -201,9 +207,18 @@ class Store:
         if not records:
             return self._head
         head, rows = self._rows(records)
+        if has_side := any(record.names_side or record.kind == DELETION for record in records):
+            from cluster.io.storage import side_table
+
+            side_table.check_new(records, self.height, self.snapshot.height, self.snapshot.standing)
         try:
             self._connection.execute("BEGIN IMMEDIATE")
             self._connection.executemany("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)", rows)
+            if has_side:
+                if not side_layout(self._connection):
+                    for statement in (*_SIDE_LAYOUT, f"PRAGMA user_version = {SIDE_SCHEMA}"):
+                        self._connection.execute(statement)
+                side_table.write(self._connection, records, self.height)
             self._connection.execute("COMMIT")
             self._witness.write(head)
         except BaseException as error:
@@ -227,8 +242,8 @@ class Store:
         """Yield records number `first` to `end - 1`, each with the log's length and hash just after that record."""
         self._check_readable()
         with self._reading():
-            for height, wallet_id, kind, body, _, stored_hash in stream(self._connection, first, end):
-                yield Record(kind, wallet_id, body), Head(height + 1, stored_hash)
+            for row in stream(self._connection, first, end):
+                yield record_in(self._connection, row), Head(row[0] + 1, row[5])
 
     def at(self, height: int) -> tuple[Record, Head]:
         """Return record number `height`, with the log's length and hash after it. Raise LookupError if absent."""
@@ -237,7 +252,13 @@ class Store:
             row = row_at(self._connection, height)
             if not row_hash_matches(row):
                 raise sqlite3.DatabaseError(f"record {height} was altered")
-        return Record(row[2], row[1], row[3]), Head(height + 1, row[5])
+            return record_in(self._connection, row), Head(height + 1, row[5])
+
+    def with_side(self, first: int, most: int) -> list[int]:
+        """Return the heights of the next `most` records from `first` on that still have side data."""
+        query, db = "SELECT height FROM side WHERE height >= ? ORDER BY height LIMIT ?", self._connection
+        with self._reading():
+            return [height for (height,) in db.execute(query, (first, most))] if side_layout(db) else []
 
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
         """Yield a wallet's records of one kind, newest first."""
@@ -311,7 +332,7 @@ class Store:
         head = self._head
         rows: list[Row] = []
         for record in records:
-            if len(record.wallet_id) != 32 or len(record.body) > MAX_BODY_BYTES:
+            if len(record.wallet_id) != 32 or max(len(record.body), len(record.side)) > MAX_BODY_BYTES:
                 raise ValueError("a record must have a wallet id of 32 bytes and a body of at most 4 MiB")
             if not (
                 record.kind.isascii() and record.kind.isprintable() and 0 < len(record.kind) <= MAX_KIND_BYTES
@@ -369,9 +390,9 @@ def _checked_version(path: Path, connection: sqlite3.Connection, migrations: Map
     if application_id != APPLICATION_ID:
         raise StateError(f"{path}: not an Assent database", code="not-a-database")
     version = int(connection.execute("PRAGMA user_version").fetchone()[0])
-    if version > SCHEMA_VERSION:
+    if version > SIDE_SCHEMA:
         raise StateError(
-            f"{path}: has schema {version}, but this program reads up to schema {SCHEMA_VERSION}; use a newer program",
+            f"{path}: has schema {version}, but this program reads up to schema {SIDE_SCHEMA}; use a newer program",
             code="unsupported-version",
         )
     if any(older not in migrations for older in range(version, SCHEMA_VERSION)):
@@ -407,9 +428,15 @@ def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
         )
 
 
+def side_layout(connection: sqlite3.Connection) -> tuple[str, ...]:
+    """Return the tables for side data that the database's schema has."""
+    return _SIDE_LAYOUT if connection.execute("PRAGMA user_version").fetchone()[0] == SIDE_SCHEMA else ()
+
+
 def layout_is_ours(connection: sqlite3.Connection) -> bool:
     """Return True if the database has exactly the tables and triggers of the current schema."""
-    return {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")} == set(_LAYOUT)
+    found = {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")}
+    return found == {*_LAYOUT, *side_layout(connection)}
 
 
 def record_table_is_ours(connection: sqlite3.Connection) -> bool:
@@ -419,7 +446,7 @@ def record_table_is_ours(connection: sqlite3.Connection) -> bool:
     finish.
     """
     query = "SELECT sql FROM sqlite_master WHERE type <> 'trigger' LIMIT 64"
-    return [row[0] for row in connection.execute(query)] == [_LAYOUT[0]]
+    return [row[0] for row in connection.execute(query)] == [_LAYOUT[0], *side_layout(connection)]
 
 
 def _unreadable(path: Path, error: Exception) -> StateError:

@@ -120,10 +120,21 @@ def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | Non
     for row in stream(connection, head.height, end):
         if (row[0], row[4]) != (head.height, head.hash) or not row_hash_matches(row):
             raise _altered(path, head.height)
+        record_in(connection, row, is_needed=end is None)  # a start replays all that follows the snapshot
         head = Head(row[0] + 1, row[5])
     if end is not None and head.height != end:
         raise _altered(path, head.height)
     return head
+
+
+def record_in(connection: sqlite3.Connection, row: Row, *, is_needed: bool = False) -> Record:
+    """Return a row's record with its side data. Raise DatabaseError if that is lost, or deleted and `is_needed`."""
+    record = Record(row[2], row[1], row[3])
+    if type(record.body) is not bytes or not record.names_side:
+        return record
+    from cluster.io.storage.side_table import completed
+
+    return completed(connection, row[0], record, is_needed)
 
 
 def row_hash_matches(row: Row) -> bool:
@@ -155,6 +166,7 @@ def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> 
     for row in rows:
         if not row_hash_matches(row):
             raise _altered(path, row[0])
+        record_in(connection, row, is_needed=True)
     body = read(record)
     assert isinstance(body, SnapshotRecord)  # guaranteed by the record's kind
     if digest_of(row[5] for row in rows) != body.digest:

@@ -11,15 +11,22 @@ class ChannelRecord(Body, frozen=True):
     payload: bytes
 
 
-class ChannelEntryRecord(ChannelRecord, frozen=True):
+class DeletableRecord(ChannelRecord, frozen=True):
+    """The base class of the records that `keep_channel_history` may delete."""
+
+    def remains(self) -> None:
+        """Return None, since only the hash stays."""
+
+
+class ChannelEntryRecord(DeletableRecord, frozen=True):
     """A member acknowledged an entry of a wallet's channel log. It holds the entry and the acknowledgement."""
 
 
-class ChannelStateRecord(ChannelRecord, frozen=True):
+class ChannelStateRecord(DeletableRecord, frozen=True):
     """A member's newest certified state of a wallet's channels, with its certificate."""
 
 
-class ChannelOpenedRecord(ChannelRecord, frozen=True):
+class ChannelOpenedRecord(DeletableRecord, frozen=True):
     """A member approved an exit, opened an exit lock, signed a mutual close, or was shown a revocation."""
 
 
@@ -46,18 +53,18 @@ class HostNamed(Body, frozen=True):
     host: bytes
 
 
-class ChannelHtlcsRecord(ChannelRecord, frozen=True):
+class ChannelHtlcsRecord(DeletableRecord, frozen=True):
     """The HTLC outputs of the peer's commitment `number`, which justice needs. It is found by the index."""
 
     channel: bytes
     number: int
 
 
-class ChannelHostRecord(ChannelRecord, frozen=True):
+class ChannelHostRecord(DeletableRecord, frozen=True):
     """What the host of a channel wallet must know after a restart."""
 
 
-class HostPaymentRecord(ChannelRecord, frozen=True):
+class HostPaymentRecord(DeletableRecord, frozen=True):
     """What the host must know about the payments with these request ids. If they have ended, it holds the proof.
 
     An empty payload says that the payment of a job is approved, so that only its end may close the job.
@@ -67,7 +74,7 @@ class HostPaymentRecord(ChannelRecord, frozen=True):
     has_ended: bool
 
 
-class ChannelItemRecord(ChannelRecord, frozen=True):
+class ChannelItemRecord(DeletableRecord, frozen=True):
     """A value of the host about a payment, an invoice or an HTLC. It replaces those of its `shelf` with its `keys`.
 
     A start replays the newest record of a key only if that `is_open`. Any other is found by the index.

@@ -16,13 +16,35 @@ GENESIS = bytes(32)
 NO_WALLET = bytes(32)
 """The wallet id of records that do not belong to a particular wallet."""
 
+_SIDE = b"\xc1s"
+"""The start of a body that holds the hash of side data. No MessagePack starts with its first byte."""
+
 
 class Record(Struct, frozen=True):
-    """One log entry: its kind (short ASCII), wallet id (32 bytes) and encoded body."""
+    """One log entry: its kind (short ASCII), wallet id (32 bytes) and encoded body.
+
+    Content that may be deleted is in `side`. The body is then its `side_hash`, followed by what remains of it.
+    """
 
     kind: str
     wallet_id: bytes
     body: bytes
+    side: bytes = b""
+
+    @property
+    def names_side(self) -> bool:
+        """True if the record has side data, or had some."""
+        return self.body.startswith(_SIDE)
+
+    @property
+    def content(self) -> bytes:
+        """The encoded `Body`, or what remains of it after a deletion."""
+        return (self.side or self.body[len(_SIDE) + 32 :]) if self.names_side else self.body
+
+
+def side_hash(side: bytes) -> bytes:
+    """Return the start of the body of a record with this side data."""
+    return _SIDE + tagged_hash("assent/record/side", side)
 
 
 def record_hash(prev: bytes, height: int, record: Record) -> bytes:
@@ -58,6 +80,14 @@ class Body(Extensible, frozen=True):
     """The base class of record bodies. `at_ms` is the wall time at which the record was written."""
 
     at_ms: Millis
+
+    def remains(self) -> Body | None:
+        """Return what stays for good, or None if nothing does. Unless that is this body, it is stored as side data."""
+        return self
+
+
+class Deleted(Body, frozen=True):
+    """What a record reads as once nothing remains of it."""
 
 
 class Anchored(Struct, frozen=True):

@@ -31,6 +31,15 @@ class SnapshotRecord(Body, frozen=True):
     booked: tuple[tuple[Bytes32, Millis], ...] = ()
 
 
+DELETION = "history-deleted"
+
+
+class HistoryDeleted(Body, frozen=True):
+    """The commit of this record deleted the side data of the archived records at `heights` (see `packed`)."""
+
+    heights: bytes
+
+
 def packed(heights: Iterable[int]) -> bytes:
     """Compress increasing record numbers by storing each difference as a little-endian base-128 varint."""
     encoded, previous = bytearray(), -1

@@ -13,7 +13,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.past import Placed
-from cluster.protocol.records.snapshots import SnapshotRecord, digest_of, packed
+from cluster.protocol.records.snapshots import DELETION, SnapshotRecord, digest_of, packed
 from cluster.protocol.records.table import read
 
 NONE_ENDED: Mapping[str, int] = {}
@@ -77,7 +77,7 @@ def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list
                 used.setdefault(record.wallet_id, _Used()).add(height, 0, 0, index + 1)
             case _:
                 pass
-        if needs(entry, record.wallet_id):
+        if record.kind != DELETION and needs(entry, record.wallet_id):
             retained.add(height)
             if isinstance(entry, RequestRecord) and record.wallet_id in used:
                 retained |= used[record.wallet_id].heights

@@ -85,7 +85,7 @@ from cluster.protocol.records.journal import (
     WalletCreationTime,
     WalletRecord,
 )
-from cluster.protocol.records.log import NO_WALLET, Body, Record
+from cluster.protocol.records.log import NO_WALLET, Body, Deleted, Record, side_hash
 from cluster.protocol.records.members import (
     HoldersApproved,
     LaneRecord,
@@ -115,7 +115,7 @@ from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
 from cluster.protocol.records.precedents import ApprovalRecord, KeptVerdictRecord, RefusalRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
-from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 
@@ -235,6 +235,7 @@ KINDS: dict[str, type[Body]] = {
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
     "snapshot": SnapshotRecord,
+    DELETION: HistoryDeleted,
 }
 """The stored name of each kind of record, except those of payments."""
 
@@ -253,7 +254,10 @@ def all_kinds() -> dict[str, type[Body]]:
 def note(body: Body, wallet_id: bytes = NO_WALLET) -> Record:
     """Encode `body` as a record about the wallet with `wallet_id` (32 bytes), or about no wallet."""
     name = _NAMES.get(type(body)) or next(name for name, kind in all_kinds().items() if kind is type(body))
-    return Record(name, wallet_id, encode(body))
+    data, remains = encode(body), body.remains()
+    if remains is body:
+        return Record(name, wallet_id, data)
+    return Record(name, wallet_id, side_hash(data) + (b"" if remains is None else encode(remains)), data)
 
 
 def read(record: Record) -> Body:
@@ -261,4 +265,4 @@ def read(record: Record) -> Body:
     body = KINDS.get(record.kind) or all_kinds().get(record.kind)
     if body is None:
         raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")
-    return decode(record.body, body)
+    return decode(data, body) if (data := record.content) or not record.body else Deleted(0)

@@ -16,13 +16,14 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.channel_wallet import is_channel_member
 from cluster.signer.node.node import Node
 
-_JUDGES_LOAD = (
+_LATE_IMPORTS = (
+    "cluster.io.storage.side_table",
     "cluster.signer.judge.gated",
     "cluster.signer.judge.paid",
     "policy.judging.payments",
     "policy.profile.channels",
 )
-"""What the judges import for a channel wallet. It is loaded with the part, while a failure only holds the wallet."""
+"""What the store and the judges import for channels. It is loaded with the part, while a failure only holds the wallet."""
 
 
 class ChannelPart(Part):
@@ -32,7 +33,7 @@ class ChannelPart(Part):
     quiet = frozenset({Kind.CHANNEL_ORDERS})
 
     def __init__(self, node: Node) -> None:
-        for name in _JUDGES_LOAD:
+        for name in _LATE_IMPORTS:
             import_module(name)
         self._node = node
         self.handler = handler = ChannelHandler(

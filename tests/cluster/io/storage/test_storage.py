@@ -331,7 +331,7 @@ def test_a_newer_schema_is_refused_with_both_versions(filled: Path, raw: sqlite3
     raw.close()
     said = refused(filled)
     assert "schema 7" in said
-    assert "schema 1" in said
+    assert "schema 2" in said
 
 
 def old_database(path: Path) -> None:

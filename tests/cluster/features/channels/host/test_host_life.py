@@ -169,7 +169,7 @@ def test_a_channel_whose_funding_is_signed_cannot_be_cancelled():
 def test_the_host_stores_no_share_and_no_secret_of_a_lock():
     cluster = Cluster().accept()
     cluster.exchange()
-    stored = b"".join(record.body for record in cluster.seats[HOST].disk)
+    stored = b"".join(record.body + record.side for record in cluster.seats[HOST].disk)
     shares = [cluster.seats[name].vault.key_share(cluster.wallet.wallet_id) for name in cluster.node_names]
     book, secrets = cluster.book_file(0)[1], [share.secshare.expose() for share in shares]
     for purpose, number in product(Purpose, range(5)):

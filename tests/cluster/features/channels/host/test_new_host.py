@@ -80,7 +80,9 @@ def test_a_new_host_finishes_what_the_old_one_left_and_the_old_one_steps_down():
     cluster.hand_to(OTHER)
     cluster.wait(lambda: htlc in cluster.peer.results)
     assert cluster.status().node_id == NODE_ID and cluster.calls[-1] == (OTHER, ADDRESS)
-    assert NODE_KEY.secret.expose() not in b"".join(record.body for record in cluster.seats[OTHER].disk)
+    assert NODE_KEY.secret.expose() not in b"".join(
+        record.body + record.side for record in cluster.seats[OTHER].disk
+    )
     news = cluster.ask_news(AskInvoices((accepted.payment_hash, unpaid.payment_hash))).invoices
     assert news[0].preimage == cluster.peer.results[htlc] and news[1].refused.tag == Trouble.UNKNOWN_INVOICE
     cluster.peer.release()
