@@ -8,7 +8,7 @@ from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.htlc_duties import HtlcOutputs
 from lightning.log.capacity import is_small
-from lightning.log.failing import failed_parts
+from lightning.log.failing import failed_parts, paying_channels
 from lightning.log.paying import open_ids
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.state import Channel, Settle, State
@@ -36,7 +36,7 @@ def overdue(state: State, tip: int) -> set[bytes]:
     Nor does one of ours that the peer has settled, if the peer went away before its last revocation.
     """
     due = set()
-    for channel in state.channels:
+    for channel in paying_channels(state):
         for live in (
             *(ours.balances for ours in channel.ours),
             *(theirs.balances for theirs in channel.theirs),

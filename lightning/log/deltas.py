@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import compress, count
 from operator import is_not
 from typing import TypeVar
 
 from msgspec.structs import replace
 
-from lightning.log.state import State
+from lightning.log.state import Channel, State
 from lightning.values import U32, U63, Value
 
 WHOLE_EVERY = 256
@@ -37,6 +37,29 @@ def changed(before: Sequence[_T], after: Sequence[_T]) -> list[_T]:
         return [] if before is after else list(compress(after, map(is_not, before, after)))
     known = set(map(id, before))
     return [item for item in after if id(item) not in known]
+
+
+class Selection:
+    """The channels of which something holds that depends on the channel alone. It tests only those that changed."""
+
+    def __init__(self, holds: Callable[[Channel], object]) -> None:
+        self._holds = holds
+        self._channels: tuple[Channel, ...] = ()
+        self._chosen: dict[int, Channel] = {}
+
+    def of(self, state: State) -> list[Channel]:
+        """Return those of a state, in its order."""
+        before, after = self._channels, state.channels
+        if before is not after:
+            places: Iterable[int] = compress(count(), map(is_not, before, after))
+            if len(before) != len(after):
+                places, self._chosen = range(len(after)), {}
+            for at in places:
+                self._chosen.pop(at, None)
+                if self._holds(after[at]):
+                    self._chosen[at] = after[at]
+            self._channels = after
+        return [self._chosen[at] for at in sorted(self._chosen)]
 
 
 def is_whole_due(before: State, after: State) -> bool:

@@ -9,6 +9,7 @@ from worlds.channel_members import HOST
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import ports
 from cluster.features.channels.signer import policy
+from lightning.sightings import Trace, advance
 from lightning.wire.messages import Ping, Pong, decode_message, encode_message
 
 _ROOM = {"count: 9,": "count: 900,", "sum: 200_000sat, per": "sum: 100btc, per", "0.5btc": "50btc"}
@@ -24,6 +25,23 @@ def _with_room(text):
     return text
 
 
+class _TracedOnce(channels.Chain):
+    """Reads each transaction once for a channel, since many channels would else take a cubic time to open."""
+
+    def __init__(self):
+        super().__init__()
+        self._funded = {}
+
+    def trace(self, watch, second_scripts=None):
+        mined, trace = self._funded.get(watch, ([], Trace(watch)))
+        if second_scripts or self.mined[: len(mined)] != mined:
+            return super().trace(watch, second_scripts)
+        for height, tx in self.mined[len(mined) :]:
+            trace = advance(trace, height, tx)
+        self._funded[watch] = list(self.mined), trace
+        return trace
+
+
 class Many(channels.Cluster):
     """Its policy is the built-in one, with room for more channels and payments."""
 
@@ -31,7 +49,7 @@ class Many(channels.Cluster):
         self.others = {}
         """By connection, each peer besides `peer`, with its unread actions and its channel's id."""
         with patch.object(channels, "COINS_SATS", (50_000_000, 200_000)):
-            super().__init__(t, n, books=books, **more)
+            super().__init__(t, n, books=books, **{"chain": _TracedOnce(), **more})
 
     def _made(self, t, n):
         [name] = (key for key, text in vars(policy).items() if "sum: 200_000sat, per" in str(text))

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.outlook import Outlook
+from cluster.features.channels.signer.quiet_channels import QuietChannels
 from lightning import claims, publishing
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import CoinDoubts, Held
@@ -42,6 +43,7 @@ class ClaimView:
         """By the txid of a mined commitment, the HTLC outputs and preimages that claims have shown."""
         self._unstored: tuple[Held, ...] = ()
         self._outlook: Outlook | None = None
+        self._quiet: QuietChannels | None = None
 
     def see(self, sight: Sight | None) -> None:
         """Take a newer state of this view. The same object again changes nothing."""
@@ -65,8 +67,17 @@ class ClaimView:
             held = dict(self._held())
             for claim in self._unstored:
                 held[claim.channel] = publishing.keep(held.get(claim.channel, ()), claim)
+            group, channels = self._membership.group, self._membership.channels
+            if self._quiet is None or not self._quiet.follows(channels, self.sight, held):
+                self._quiet = QuietChannels(group, channels, self.sight, held, self._quiet)
             self._outlook = Outlook(
-                self._membership, self.sight, held, self._points, self._doubts(), self._knowledge_of
+                self._membership,
+                self.sight,
+                held,
+                self._points,
+                self._doubts(),
+                self._knowledge_of,
+                self._quiet,
             )
         return self._outlook
 

@@ -28,6 +28,7 @@ from cluster.features.channels.signer.known_preimages import KnownPreimages
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.outlook import OnChainReport, Outlook
 from cluster.features.channels.signer.past_htlcs import Find, PastHtlcs
+from cluster.features.channels.signer.quiet_channels import are_alike
 from cluster.features.channels.signer.revocations import OUTDATED, without_revoked
 from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.protocol.machine.step import Now
@@ -92,6 +93,7 @@ class Claiming:
         self.is_behind = False
         """True while fellow members show that this member's view misses blocks."""
         self._searched: Sight | None = None
+        self._witnesses: tuple[Sight | None, list[bytes]] = None, []
         self._confirmed: Now | None = None
         self._channels: tuple[Channel, ...] = ()
         self._work: ChainWork | None = None
@@ -164,10 +166,11 @@ class Claiming:
         if self._sight is not None and self._sight is not self._searched:
             self.keep_preimages(self.preimages.in_opened(), turn)
             # A reorganisation may remove the witness, and the preimage stays good.
-            self._searched, traces = self._sight, self._sight.traces.values()
-            self.keep_preimages(
-                (item for trace in traces for taken in trace.taken for item in taken.items), turn
-            )
+            if self._witnesses[0] is not self._sight:
+                spends = (taken for trace in self._sight.traces.values() for taken in trace.taken)
+                self._witnesses = self._sight, [item for taken in spends for item in taken.items]
+            self._searched = self._sight
+            self.keep_preimages(self._witnesses[1], turn)
 
     def preimages_for_log(self) -> tuple[bytes, ...]:
         """Return the preimages and mined commitments' secrets that this member has, and the certified state lacks."""
@@ -178,10 +181,14 @@ class Claiming:
         """Return True if the chain or a coordinator has shown this member a preimage that the log lacked."""
         return self.preimages.is_stored(payment_hash)
 
-    def is_overdue(self, channel_id: bytes) -> bool:
-        """Return True if an HTLC forces the channel to exit, by this member's own view or by one that it is shown."""
+    def overdue(self) -> set[bytes]:
+        """Return the channels that an HTLC forces to exit, by this member's own view or by one that it is shown."""
         outlooks = (self.look(), *(view.look() for view in self._shown.values()))
-        return any(outlook is not None and channel_id in outlook.overdue for outlook in outlooks)
+        return {key for outlook in outlooks if outlook is not None for key in outlook.overdue}
+
+    def is_overdue(self, channel_id: bytes) -> bool:
+        """Return True if an HTLC forces this channel to exit."""
+        return channel_id in self.overdue()
 
     def report(self, now: Now) -> OnChainReport:
         """Return the member's views and claims, and with a fresh view also its tip and facts."""
@@ -328,13 +335,16 @@ class Claiming:
             self._outdate()
         self._doubts = doubts
         if self._channels is not self._membership.channels:
-            self._channels, self._work, self._searched = self._membership.channels, None, None
+            before, self._channels, self._searched = self._channels, self._membership.channels, None
+            if self._membership.revocations or not are_alike(before, self._channels):
+                self._work = None
             self._outdate()
             self._held = {
                 key: without_revoked(self._membership, key, held)
                 for key, held in self._held.items()
                 if not self._is_gone(key)
             }
+            self._work = self._work if self._work and self._work.held == self._held else None
 
     def _is_gone(self, channel_id: bytes) -> bool:
         return self._membership.channel(channel_id) is None and channel_id in self._membership.state.used_ids

@@ -18,6 +18,7 @@ from cluster.signer.judge.judgement import Gated, Judge
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
 from lightning.duties import FUNDING_WAIT_BLOCKS
+from lightning.log.deltas import Selection
 from lightning.log.receiving import channels_at_stake
 from lightning.log.state import PAYMENT_RULES, Channel, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
@@ -59,6 +60,7 @@ class FundingGate:
         self._views = views
         self._coins: tuple[object, ExitCoins] | None = None
         self._searched: object = None
+        self._unmined = Selection(lambda channel: channel.funding_inputs)
         self.proven: ChainReport | None = None
         """The wallet by attested blocks, while this member watches by oracles and that view is fresh."""
 
@@ -193,7 +195,7 @@ class FundingGate:
     def _unheard_fundings(self) -> Iterator[SignedSpend]:
         """Yield the log's fundings that may have been signed before this member joined or lost records."""
         decisions = self._decisions
-        for channel in self._membership.state.channels:
+        for channel in self._unmined.of(self._membership.state):
             terms = channel.terms
             if terms is None or not channel.funding_inputs or terms.txid in decisions.signed:
                 continue

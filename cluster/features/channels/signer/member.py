@@ -167,7 +167,8 @@ class Member:
         for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
         self.warnings = warnings
-        approved = (channel.id for channel in membership.state.channels if self.exits.is_wanted(channel.id))
+        due = sorted({*membership.exits_approved, *self.claiming.overdue(), *self.closes.forced})
+        approved = (key for key in due if membership.state.channel(key) and self.exits.is_wanted(key))
         return Report(
             height=membership.state.height,
             tip=on_chain.tip,
@@ -203,9 +204,9 @@ class Member:
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
         """Repeat the verdicts of `AskAbandon`, until the log has them or the funding coin is mined after all."""
         membership, judging = self.membership, self.judging
-        for channel in membership.state.channels if membership.is_ready else ():
-            is_given_up = channel.stage is Stage.FUNDING and channel.id in judging.decisions.abandoned
-            if is_given_up and not judging.gate.is_mined(channel):
+        given_up = map(membership.state.channel, sorted(judging.decisions.abandoned))
+        for channel in filter(None, given_up) if membership.is_ready else ():
+            if channel.stage is Stage.FUNDING and not judging.gate.is_mined(channel):
                 fact = Fact(channel.id, FactKind.ABANDONED)
                 yield fact, sign_verdict(membership.group, fact, membership.index, membership.sign)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.quiet_channels import QuietChannels
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
@@ -15,9 +16,9 @@ from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
 from lightning.log.failing import paying_channels
-from lightning.log.state import ISOLATION_RULES, Channel, Stage
+from lightning.log.state import ISOLATION_RULES, Channel
 from lightning.log.steps import Fact, Verdict
-from lightning.sightings import Sight, watch_of
+from lightning.sightings import Sight
 from lightning.values import MAX_CHANNELS
 from lightning.views import ChannelView, Claim, ClaimKind
 
@@ -51,41 +52,40 @@ class Outlook:
         points: Mapping[bytes, bytes],
         doubts: CoinDoubts,
         knowledge_of: Callable[[bytes], Knowledge | None],
+        quiet: QuietChannels,
     ) -> None:
         self.sight = sight
-        self._membership, self._held = membership, held
+        self._membership, self._held, self._quiet = membership, held, quiet
         # This member may have slept while the others signed a funding.
-        unmined = (channel for channel in membership.channels if channel.stage is Stage.FUNDING)
-        funding = {coin for it in unmined if it.id not in sight.conflicts for coin in it.funding_inputs}
-        self._doubts = CoinDoubts(doubts.used | funding, doubts.refused)
+        self._doubts = CoinDoubts(doubts.used | quiet.funding_coins, doubts.refused)
         self._standings: dict[bytes, Standing] = {}
-        for channel in membership.channels:
-            trace = sight.traces.get(channel.id)
-            # A rival entry may have given the channel another funding coin since the scan.
-            if trace is not None and trace.watch == watch_of(membership.group, channel):
-                published = _published(membership, channel, held.get(channel.id, ()))
-                knowledge = knowledge_of(channel.id) if published or trace.closing else None
-                self._standings[channel.id] = Standing(
-                    membership.group, channel, sight, published, points.get(channel.id), knowledge
-                )
+        """Only the closing channels. The others have no duties."""
+        for channel in (membership.channels[position] for position in quiet.closing):
+            published = _published(membership, channel, held.get(channel.id, ()))
+            knowledge = knowledge_of(channel.id) if published or sight.traces[channel.id].closing else None
+            self._standings[channel.id] = Standing(
+                membership.group, channel, sight, published, points.get(channel.id), knowledge
+            )
+        self.closing = self._standings.keys()
         self._pricings = {key: self._priced(it.duties()) for key, it in self._standings.items()}
 
     def covers(self, channel_id: bytes) -> bool:
         """Return True if the chain is scanned for this channel."""
-        return channel_id in self._standings
+        return channel_id in self._quiet.views
 
     def view(self, channel_id: bytes) -> ChannelView | None:
         """Return the summary of a channel, or None if the chain is not scanned for it."""
-        standing = self._standings.get(channel_id)
-        return None if standing is None else standing.view(is_lost=self._membership.continuity.is_lost)
+        if (standing := self._standings.get(channel_id)) is None:
+            return self._quiet.views.get(channel_id)
+        return standing.view(is_lost=self._membership.continuity.is_lost)
 
     def unplaced_sats(self, channel_id: bytes) -> int:
         """Return what may be ours on a mined commitment that the member cannot place."""
-        return self._standings[channel_id].unplaced_sats() if self.covers(channel_id) else 0
+        return self._standings[channel_id].unplaced_sats() if channel_id in self.closing else 0
 
     def losses(self, channel_id: bytes) -> Mapping[Outpoint, int]:
         """Return the amount of each output that the peer has taken after our deadline."""
-        return self._standings[channel_id].losses() if self.covers(channel_id) else {}
+        return self._standings[channel_id].losses() if channel_id in self.closing else {}
 
     def pricings(self, channel_id: bytes) -> Sequence[Pricing]:
         """Return the channel's duties with their fees."""
@@ -116,7 +116,7 @@ class Outlook:
 
     def htlcs(self, channel_id: bytes) -> HtlcOutputs | None:
         """Return the HTLC outputs of the channel's mined commitment, or None if the member cannot place one."""
-        return self._standings[channel_id].htlcs if self.covers(channel_id) else None
+        return self._standings[channel_id].htlcs if channel_id in self.closing else None
 
     @cached_property
     def second_scripts(self) -> dict[bytes, bytes]:
@@ -156,16 +156,16 @@ class Outlook:
 
     @cached_property
     def _views(self) -> tuple[ChannelView, ...]:
-        return tuple(filter(None, map(self.view, self._standings)))[:MAX_CHANNELS]
+        views = self._quiet.views | {key: self.view(key) for key in self.closing}
+        return tuple(filter(None, views.values()))[:MAX_CHANNELS]
 
     @cached_property
     def _facts(self) -> tuple[tuple[Fact, Verdict], ...]:
         member = self._membership
         # A verdict never expires, so it is only about a funding coin that no rival entry can replace.
-        certified = [channel.id for channel in member.state.channels if channel.terms is not None]
-        facts = [
-            Fact(key, kind) for key in certified if self.covers(key) for kind in self._standings[key].facts()
-        ]
+        kinds = self._quiet.facts | {key: standing.facts() for key, standing in self._standings.items()}
+        certified = (it.id for it in map(member.state.channel, kinds) if it and it.terms is not None)
+        facts = [Fact(key, kind) for key in certified for kind in kinds[key]]
         for channel in paying_channels(member.state):
             if (htlcs := self.htlcs(channel.id)) is not None:
                 facts += htlc_facts(member.state, channel, htlcs, self.sight)
@@ -222,13 +222,13 @@ class Outlook:
     @cached_property
     def _warnings(self) -> tuple[str, ...]:
         warnings = []
-        for key in self._standings:
+        for key in dict.fromkeys((*self._quiet.gaps, *self.closing)):
             name = f"channel {key.hex()[:16]}"
             if self.sight.traces[key].has_gap:
                 warnings.append(
                     f"{name}: the chain backend lacks blocks that may close it; use an unpruned node"
                 )
-            if any(pricing.lacks_coins() for pricing in self._pricings[key]):
+            if any(pricing.lacks_coins() for pricing in self.pricings(key)):
                 warnings.append(
                     f"{name}: no confirmed, unused coin can pay for its forced close; fund the channel wallet"
                 )

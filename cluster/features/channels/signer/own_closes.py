@@ -5,7 +5,7 @@ All of it follows from the member's own certified state and its own view of the 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.membership import Membership
@@ -49,6 +49,11 @@ class OwnCloses:
         """Note a new or replayed record of this wallet."""
         if isinstance(entry, ChannelCloseDue):
             self._due_since[entry.channel, entry.reason] = entry.height
+
+    @property
+    def forced(self) -> Iterable[bytes]:
+        """The only channels for which `why_forced` may have a reason."""
+        return self._forced.keys()
 
     def why_forced(self, channel_id: bytes) -> str | None:
         """Return why the channel must now be closed by force, or None."""

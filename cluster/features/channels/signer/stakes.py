@@ -77,8 +77,8 @@ class Stakes:
             if any(item.kind is None and not item.height for item in held):
                 self.undated_exits.setdefault(channel_id, outlook.sight.tip)
         self._losses = {key: it for key, it in self._losses.items() if not _is_undone(outlook, *key, it)}
-        for channel in self._membership.channels:
-            self._note_losses(outlook, channel.id, turn)
+        for channel_id in outlook.closing:
+            self._note_losses(outlook, channel_id, turn)
 
     def _note_losses(self, outlook: Outlook, channel_id: bytes, turn: Turn) -> None:
         for outpoint, sats in outlook.losses(channel_id).items():
