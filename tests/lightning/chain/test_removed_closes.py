@@ -16,7 +16,8 @@ class Thread(channel_watch.ChannelWatch):
     """The real watch of member 0 on the world's chain. The test runs its polls."""
 
     def __init__(self, world, folder):
-        self.world, self.offered = world, []
+        self.world, self.folder, self.offered = world, folder, []
+        (folder / "regtest").mkdir(0o700, exist_ok=True)
         world.chain.has_witnesses, world.chain.offer, world.chain.close = (
             True,
             self.offered.append,
@@ -46,7 +47,7 @@ class Thread(channel_watch.ChannelWatch):
         file = self._followed[b"w" * 32].scan._file
         payload = encode(change(scan._load(file)))
         file.write_bytes(digest("scan", payload) + payload)
-        return Thread(self.world, self._datadir.path)
+        return Thread(self.world, self.folder)
 
     def reorganise(self):
         self.world.chain.undo(1)
