@@ -143,8 +143,8 @@ IN_THE_LOG = {
         "A new channel, or a fact about one, has valid and unexpired verdicts of enough members.", _HOST
     ),
     "policy-log-step": Rule(
-        "A step names a known channel at the right stage, and a wallet has at most 32 channels.",
-        "close a channel if there are 32; otherwise the host is faulty",
+        "A step names a known channel at the right stage, and a wallet has at most 128 channels.",
+        "close a channel if the wallet is full; otherwise the host is faulty",
     ),
     "policy-channel-once": Rule(
         "No channel id, book, key index, funding coin or approval of a payment serves twice.",

@@ -3,6 +3,7 @@
 The world stands in for the host's process: it dials, carries encoded messages, and keeps the books.
 """
 
+from contextlib import suppress
 from functools import cache, partial
 from itertools import count
 
@@ -14,6 +15,7 @@ from worlds.nested import fresh
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
+from assent._client.channels.fetching import StatusReader
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import ports
 from cluster.features.channels.host.records import Proposed, Stored
@@ -29,6 +31,7 @@ from cluster.features.channels.protocol.payments import (
     PayInvoices,
     PaymentRequest,
 )
+from cluster.features.channels.protocol.pieces import Pieces
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import (
     BookPiece,
@@ -49,6 +52,7 @@ from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import describe
+from cluster.protocol.wallets.origin import as_in
 from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
 from curve import SecretScalar, schnorr_verify
 from lightning.bolt3 import funding_script
@@ -80,10 +84,10 @@ def book_file(key, serial, network="regtest", dealer_name="client"):
 
 
 def _status_in(payload):
-    try:
-        return decode(payload, Status)
-    except ValueError:
-        return decode(payload, HostAnswer)
+    for kind in (Status, HostAnswer):
+        with suppress(ValueError):
+            return decode(payload, kind)
+    return decode(payload, Pieces)
 
 
 class Shelf(dict):
@@ -450,6 +454,11 @@ class Cluster(Nodes):
     def ask(self, asks, request_id=None, to=HOST):
         """Send a request until it is answered, and return the status."""
         status = self._ask(Kind.CHANNEL_REQUEST, Request(asks), request_id, to)
+        if status.in_pieces:
+            reader, wallet = StatusReader(), as_in(self.hosted(to).parts.context.roster, self.wallet)
+            status = reader.begin(wallet, encode(status))
+            while isinstance(status, Request):
+                status = reader.add(wallet, encode(self._ask(Kind.CHANNEL_REQUEST, status, None, to)))
         check_certified(self.group, status.state, status.certificate)
         return status
 

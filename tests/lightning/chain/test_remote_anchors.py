@@ -9,8 +9,8 @@ from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc
 
 from chain.source import NoEvidence, NotTaken
 from cluster.features.channels.process.watch import _broadcast
+from cluster.features.channels.protocol import fair_shares
 from cluster.features.channels.protocol.orders import AskClaimNonces, ClaimParts, Refused, SignClaim
-from cluster.features.channels.signer import outlook
 from cluster.signer.judge.chain_report import Spent
 from curve import schnorr_verify
 from lightning.bolt3.tx import Tx
@@ -213,7 +213,7 @@ def test_a_leader_cannot_keep_further_coins_from_another_channel_with_these_chil
 
 
 def test_children_that_nobody_signs_crowd_no_claim_out_of_a_report(world, monkeypatch):
-    monkeypatch.setattr(outlook, "MAX_CLAIMS", 3)
+    monkeypatch.setattr(fair_shares, "max_channels", lambda state: 1)
     world.send()
     other = world.open()
     world.publish(world.parties.commitment(other, is_ours=True), other)

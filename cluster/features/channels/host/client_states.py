@@ -18,7 +18,7 @@ from lightning.log.state import ISOLATION_RULES, State
 
 CLIENT_TOO_OLD = Refused(
     "channel-client-too-old",
-    f"the channels follow version {ISOLATION_RULES} of the rules, which this device cannot verify; upgrade Assent on it",
+    f"the channels follow version {ISOLATION_RULES} of the rules; upgrade Assent on this device",
 )
 
 CarryOut = Callable[[Request, Message], Status | HostAnswer | None]

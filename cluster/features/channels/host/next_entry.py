@@ -9,12 +9,15 @@ from cluster.features.channels.host.troubles import Trouble
 from lightning.group import Group
 from lightning.log.sizes import max_channels
 from lightning.log.state import State
-from lightning.log.steps import MAX_STEPS, Sign, Step
+from lightning.log.steps import MAX_STEPS, Sign, Step, Take
 from lightning.log.validator import apply_steps
 from lightning.values import Refusal, encode
 
 _MAX_BYTES, _SIGN_BYTES = 100 * 1024, 50 * 1024
 """A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
+
+_TAKE_BYTES = 75 * 1024
+"""Peers decide how many `take` steps wait, so those leave room for payments, facts and accepts."""
 
 _S = TypeVar("_S", bound=Step)
 
@@ -31,10 +34,11 @@ class NextEntry:
     def state_after(self, *steps: Step) -> State:
         """Return the state that `steps` would lead to, or raise the refusal of `add`."""
         is_sign = bool(steps) and isinstance(steps[-1], Sign)
-        is_long = self._bytes + len(encode(steps)) > _MAX_BYTES + is_sign * _SIGN_BYTES
-        if (self.steps and is_long) or len(self.steps) + len(steps) > MAX_STEPS - (
-            not is_sign
-        ) * max_channels(self.state):
+        is_take = any(isinstance(step, Take) for step in steps)
+        most_bytes = _TAKE_BYTES if is_take else _MAX_BYTES + is_sign * _SIGN_BYTES
+        most_steps = MAX_STEPS - (not is_sign) * max_channels(self.state)
+        is_long = self._bytes + len(encode(steps)) > most_bytes
+        if (self.steps and is_long) or len(self.steps) + len(steps) > most_steps:
             raise Refusal(Trouble.ENTRY_FULL, "the next entry of the log is full")
         return apply_steps(self._group, self.state, steps)
 

@@ -15,11 +15,18 @@ from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
 from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import (
+    MAX_BOOKS,
+    MAX_ENDED,
+    HostedChannel,
+    Phase,
+    Status,
+)
 from lightning.log.capacity import is_small
 from lightning.log.closing_duty import RENEW, Reason
 from lightning.log.fee_rates import excess
 from lightning.log.queries import receivable_msat
+from lightning.log.sizes import max_channels
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.revocation import STATE_OLD
@@ -48,8 +55,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
     uncovered = uncovered_channels(wallet)
     listed = [
         _ended(note, note.ended) if note.ended else live_channel(channels[note.channel], uncovered)
-        for note in records.notes.values()
-        if note.ended or note.channel in channels
+        for note in _shown_notes(wallet, channels)
     ]
     reports = members.reports().items()
     return Status(
@@ -68,8 +74,16 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
         books=tuple(wallet.unused_books()[:MAX_BOOKS]),
-        channels=tuple(listed[-MAX_SHOWN:]),
+        channels=tuple(listed),
     )
+
+
+def _shown_notes(wallet: WalletParts, live: Collection[bytes]) -> list[Note]:
+    """Return as many notes as a status holds. The oldest channels that have ended give way."""
+    notes = [note for note in wallet.records.notes.values() if note.ended or note.channel in live]
+    most = max_channels(wallet.records.state) + MAX_ENDED
+    left_out = {note.channel for note in sorted(notes, key=lambda note: not note.ended)[:-most]}
+    return [note for note in notes if note.channel not in left_out]
 
 
 def phase_of(hosted: Hosted) -> Phase:

@@ -18,7 +18,7 @@ FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 60.0
 STEADY_S = 10.0
 """After a connection that lasted this long, the pauses start again at the shortest."""
 
-MAX_ATTEMPTS = 4
+MAX_ATTEMPTS = 32
 """The most attempts at one time. Each has a thread, because resolving a name and asking a proxy block."""
 
 

@@ -24,6 +24,7 @@ from cluster.features.channels.process.peer_socket import LINGER_S, PeerSocket
 from cluster.io.transport import Bucket
 from curve import Point, SecretScalar
 from lightning.peer_addresses import Announced, callable_addresses, is_public
+from lightning.values import MAX_CHANNELS
 from lightning.wire.codec import WireError
 from lightning.wire.messages import ALL_CHANNELS, Warn
 from lightning.wire.session import Session
@@ -31,7 +32,7 @@ from lightning.wire.session import Session
 MAX_HANDSHAKES = 32
 """The most callers that have not yet sent `init`. A further one replaces the oldest."""
 
-MAX_CALLERS = 128
+MAX_CALLERS = MAX_CHANNELS + 96
 MAX_CALLERS_PER_SOURCE = 8
 """The limit for one IPv4 address or IPv6 /64. Loopback has none, because Tor's callers all come from there."""
 

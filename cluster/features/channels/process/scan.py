@@ -23,7 +23,7 @@ BATCH_BLOCKS = 1_000
 _MARK_DEPTHS = (0, 1, 6, 24, 144, 2_016)
 """How far below the newest scanned block hashes are kept. A deeper reorganisation restarts the scan."""
 
-_MAX_FILE_BYTES = 8 * 1024 * 1024
+_MAX_FILE_BYTES = 32 * 1024 * 1024
 
 
 class _Progress(Value, frozen=True):

@@ -8,7 +8,7 @@ from msgspec import Meta
 
 from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
-from cluster.features.channels.protocol.revisions import SINCE_14
+from cluster.features.channels.protocol.revisions import SINCE_14, older_limit
 from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
@@ -59,10 +59,12 @@ class Report(Value, frozen=True):
     feerate: U32 = 0
     change_index: U32 = 0
     wishes: Wishes | None = None
-    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS)] = ()
-    facts: Annotated[tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS)] = ()
-    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS)] = ()
-    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS), older_limit(32)] = ()
+    facts: Annotated[
+        tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS), older_limit(64)
+    ] = ()
+    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS), older_limit(96)] = ()
+    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS), older_limit(32)] = ()
     trouble: Text = ""
     preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
     """Preimages from the chain, and secrets of the peers' mined commitments, that the log lacks."""

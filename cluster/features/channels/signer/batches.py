@@ -93,9 +93,7 @@ def _channel_of(order: Order) -> bytes:
     match order:
         case orders.AskLog() | orders.CatchUp() | orders.Propose() | orders.Certified():
             return b""
-        case AskPieces() | Pieces():
-            return b""
-        case orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
+        case AskPieces() | Pieces() | orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
             return b""
         case orders.AskPreimage() | orders.ShowPreimage() | orders.TryProposal():
             return b""

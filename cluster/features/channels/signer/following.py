@@ -8,12 +8,14 @@ from functools import partial
 from cluster.features.channels.protocol.orders import (
     NOT_READY,
     Acked,
+    AskLog,
     CatchUp,
     Certified,
     Done,
     Log,
     Place,
     Propose,
+    Reply,
 )
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.transfer import Receiver, Source, travels_whole
@@ -58,6 +60,18 @@ class Follower:
         self._free_entries = MAX_FREE_ENTRIES
         self._paid_until_ms = 0
         """The monotonic time at which the allowance of storage will be full again."""
+
+    def pass_state(self, sender: bytes, order: AskLog | AskPieces | CatchUp | Pieces, turn: Turn) -> Reply:
+        """Give or take a certified state, for any coordinator or fellow."""
+        match order:
+            case AskLog():
+                return self.log(sender, turn)
+            case AskPieces():
+                return self.source.answer(sender, order, turn.now.monotonic_ms)
+            case CatchUp():
+                return self.catch_up(order, turn)
+            case Pieces():
+                return self.take_pieces(sender, order, turn)
 
     def log(self, reader: bytes, turn: Turn) -> Log:
         """Return the newest certified state, and the acknowledged entry on top of it."""

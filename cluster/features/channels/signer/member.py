@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from cluster.features.channels.protocol import hosts, orders
 from cluster.features.channels.protocol.addresses import Standing
+from cluster.features.channels.protocol.fair_shares import fair_share
 from cluster.features.channels.protocol.handover import HandoverOrder
 from cluster.features.channels.protocol.orders import Done, Order, Reply
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
@@ -42,10 +43,11 @@ from cluster.signer.node.chain import ChainHandler
 from cluster.signer.node.signing import SigningHandler
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
+from lightning.log.sizes import max_channels
 from lightning.log.state import Stage
 from lightning.log.steps import Entry, Fact, FactKind, KnownRules, Verdict
 from lightning.log.validator import RULES
-from lightning.values import MAX_CHANNELS, Refusal
+from lightning.values import Refusal
 from policy.judging.exit_coins import FEE_COINS
 
 if TYPE_CHECKING:
@@ -169,6 +171,7 @@ class Member:
         self.warnings = warnings
         due = sorted({*membership.exits_approved, *self.claiming.overdue(), *self.closes.forced})
         approved = (key for key in due if membership.state.channel(key) and self.exits.is_wanted(key))
+        facts = tuple(dict.fromkeys((*on_chain.facts, *self._given_up())))
         return Report(
             height=membership.state.height,
             tip=on_chain.tip,
@@ -176,7 +179,7 @@ class Member:
             change_index=membership.wallet.next_change,
             wishes=self.judging.wishes(),
             views=on_chain.views,
-            facts=tuple(dict.fromkeys((*on_chain.facts, *self._given_up())))[: 2 * MAX_CHANNELS],
+            facts=fair_share(facts, 2 * max_channels(membership.state), lambda stated: stated[0].channel),
             claims=on_chain.claims,
             exiting=tuple(
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
@@ -270,14 +273,8 @@ class Member:
 
     def _obey_anybody(self, coordinator: bytes, order: _OfAnyCoordinator, turn: Turn) -> Reply:
         match order:
-            case orders.AskLog():
-                return self.follower.log(coordinator, turn)
-            case AskPieces():
-                return self.follower.source.answer(coordinator, order, turn.now.monotonic_ms)
-            case Pieces():
-                return self.follower.take_pieces(coordinator, order, turn)
-            case orders.CatchUp():
-                return self.follower.catch_up(order, turn)
+            case orders.AskLog() | orders.CatchUp() | AskPieces() | Pieces():
+                return self.follower.pass_state(coordinator, order, turn)
             case orders.AskExit():
                 return self._exit(order, turn)
             case orders.AskPreimage():

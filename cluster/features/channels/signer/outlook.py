@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from cluster.features.channels.protocol.fair_shares import claims_to_report, fair_share
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.quiet_channels import QuietChannels
 from lightning.bolt3.commitment import is_marked
@@ -16,6 +17,7 @@ from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
 from lightning.log.failing import paying_channels
+from lightning.log.sizes import max_channels
 from lightning.log.state import ISOLATION_RULES, Channel
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight
@@ -24,9 +26,6 @@ from lightning.views import ChannelView, Claim, ClaimKind
 
 AT_RISK = "channel-at-risk"
 """The code of the alarm for what keeps this member from watching or closing a channel."""
-
-MAX_CLAIMS, MAX_CLUES = 3 * MAX_CHANNELS, 240
-"""The most claims in a report, and the most HTLC outputs in them. The others wait until these are signed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,21 +170,15 @@ class Outlook:
                 facts += htlc_facts(member.state, channel, htlcs, self.sight)
             if self.covers(channel.id):
                 facts += failure_facts(member.state, channel, htlcs, self.sight)
-        del facts[2 * MAX_CHANNELS :]
-        return tuple((fact, member.verdict_on(fact)) for fact in facts)
+        shared = fair_share(facts, 2 * max_channels(member.state), lambda fact: fact.channel)
+        return tuple((fact, member.verdict_on(fact)) for fact in shared)
 
     @cached_property
     def _claims(self) -> tuple[Claim, ...]:
-        claims: list[Claim] = []
-        clues = 0
         # Older members sign no child for a commitment of the peer, so those could stay in the report for long.
         ordered = sorted(self._proposals, key=lambda pair: pair[0].duty.is_remote_anchor)
-        for claim in (claim for _, claim in ordered if claim is not None):
-            clues += len(claim.htlcs)
-            if len(claims) == MAX_CLAIMS or clues > MAX_CLUES:
-                break
-            claims.append(claim)
-        return tuple(claims)
+        claims = [claim for _, claim in ordered if claim is not None]
+        return claims_to_report(self._membership.state, claims, self.sight.tip)
 
     @cached_property
     def _proposals(self) -> list[tuple[Pricing, Claim | None]]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
-from itertools import islice
 
 from msgspec.structs import replace
 
@@ -18,6 +17,7 @@ from cluster.features.channels.protocol.chain import (
     ShownCoin,
     talk,
 )
+from cluster.features.channels.protocol.fair_shares import fair_share
 from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.membership import Membership
@@ -193,9 +193,8 @@ class SharedChain:
             if facts is not None and facts.height:
                 heights[coin.txid] = facts.height
                 coins.append(ShownCoin(coin.txid, coin.vout, coin.branch, coin.index))
-        heights.update(
-            islice((pair for trace in closing for pair in _mined(trace)), MAX_LISTED - len(heights))
-        )
+        mined = [(trace.watch.channel, pair) for trace in closing for pair in _mined(trace)]
+        heights.update(pair for _, pair in fair_share(mined, MAX_LISTED - len(heights), lambda each: each[0]))
         return Branches(heights, frozenset(query.known), tuple(coins))
 
     # For the owner.

@@ -24,7 +24,7 @@ from lightning.keys import wallet_script
 from lightning.sightings import Sight, Trace, WalletCoin, Watch
 from lightning.values import MAX_HTLCS
 
-MAX_KEPT_BYTES = 4 * 1024 * 1024
+MAX_KEPT_BYTES = 16 * 1024 * 1024
 """The most that the transactions of one source may take."""
 
 SOON_MS, LATER_MS, ANSWER_MS = 500, 10_000, 30_000

@@ -117,8 +117,11 @@ def test_a_backup_opens_without_notes_and_with_hostile_ones():
     ]
     appointed = encode(HostNotes(Appointment((forged, forged))))
     assert restored_notes(group, [*hostile, appointed, *items]) == (kept, len(hostile))
-    many = [encode(HostNotes(notes=(replace(note, channel=fresh(), txid=fresh()),))) for _ in range(40)]
-    assert restored_notes(group, many)[1] == 40 - MAX_CHANNELS
+    many = [
+        encode(HostNotes(notes=(replace(note, channel=fresh(), txid=fresh()),)))
+        for _ in range(MAX_CHANNELS + 8)
+    ]
+    assert restored_notes(group, many)[1] == 8
 
     file = json.dumps(json.loads(backup) | {"channels": ["zz", *channel_lines(items), "00" * 9]}).encode()
     assert channels_in(file) == (items, 2) and open_backup(file)[1].wallet_id == group.wallet_id
