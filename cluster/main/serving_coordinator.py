@@ -22,6 +22,7 @@ from cluster.features.oracles.process.prover_thread import ProverThread
 from cluster.features.pairing.process.relay import Relay, RelayingLinks
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, CoordinatorEndpoint, Links, listening_at
+from cluster.main.channel_history import host_work
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.committing import CommitPipeline
 from cluster.process.coordinator_watches import OpenPhones, notifying, reach_watch
@@ -196,6 +197,7 @@ class _CoordinatorProcess:
                 address_lookahead(coordinator.keygen.wallets),
                 lambda: index_or_snapshot(archive, coordinator, driver),
                 lambda: verify_rest(party.store, _stop),
+                host_work(party, archive, coordinator, lambda act: driver.do(act)),  # noqa: PLW0108
             ),
             transcript=transcript_at(self._transcript, coordinator.me, stack),
         )

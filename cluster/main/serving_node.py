@@ -210,12 +210,17 @@ class _NodeProcess:
         return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))
 
     def _idle_work(self, node: Node, archive: Archive, mirror: Mirror | NoMirror) -> Callable[[], bool]:
-        store = self._party.store
+        store, deleting = self._party.store, []
+        if self._party.config.keep_channel_history_ms:
+            from cluster.main.channel_history import member_work
+
+            deleting.append(member_work(self._party, archive, node, self._do, mirror))
         return first_of(
             lambda: mirror.fill(store),
             address_lookahead(node.keygen.wallets),
             lambda: not node.parts.failed and index_or_snapshot(archive, node, self._driver),
             lambda: verify_rest(store, lambda what: self._do(partial(node.damaged, what))),
+            *deleting,
         )
 
     def _verbs(self, node: Node, links: NodeLinks) -> VerbTable:

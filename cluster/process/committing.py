@@ -35,6 +35,8 @@ def _no_anchor(head: Head) -> None:
 class NoMirror:
     """A placeholder for the uploader of records (`Mirror`), used when no remote backup is configured."""
 
+    copied = None
+
     def offer(self, records: Sequence[Record], height: int) -> None:
         """Ignore the records, as there is no remote copy to send them to."""
 

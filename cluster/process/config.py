@@ -19,6 +19,7 @@ from cluster.io.storage.files import check_private_file
 from cluster.protocol.roster.roster import NAME
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 from policy.profile.tree import Mapping as Group
+from policy.profile.units import DURATION, NotAQuantity
 
 if TYPE_CHECKING:
     from cluster.io.state_store.config import StoreLocation
@@ -41,7 +42,7 @@ CONFIG_VERSION = 1
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
-    *("oracle", "oracle_from", "oracles", "lightning_listen", "member_listen"),
+    *("oracle", "oracle_from", "oracles", "lightning_listen", "member_listen", "keep_channel_history"),
 )
 
 _OWNERS = {
@@ -59,6 +60,8 @@ _TELL = "write a command and its arguments, like [/usr/bin/ntfy, publish, our-wa
 _LISTEN = "write an IP address of this machine and a port, like 0.0.0.0:9735"
 
 _MEMBER = "write the endpoint at which the other members reach this node, like tcp://192.168.1.20:7715"
+
+KEEP_ADVICE = "write `forever`, or a time like `30d` (also s, min, h, w) of at most ten years"
 
 _MAX_ENDPOINT = 255
 
@@ -85,6 +88,7 @@ class Config:
         oracles: the endpoints of the standalone oracles that a coordinator asks.
         lightning_listen: the address (`ADDRESS:PORT`) at which the host of a channel wallet accepts peers, or "".
         member_listen: the endpoint at which the other members of a node's channel wallets reach it, or "".
+        keep_channel_history_ms: the age at which unneeded records about channels are deleted, or 0 for never.
     """
 
     role: str
@@ -105,6 +109,7 @@ class Config:
     oracles: tuple[str, ...] = ()
     lightning_listen: str = ""
     member_listen: str = ""
+    keep_channel_history_ms: int = 0
 
     @property
     def is_client_or_viewer(self) -> bool:
@@ -155,6 +160,8 @@ def write_config(config: Config) -> bytes:
         lines += write_oracle_keys(config.oracle, config.oracle_from, config.oracles)
     if config.open_requests:
         lines += [f"open_requests: {config.open_requests}"]
+    if config.keep_channel_history_ms:
+        lines += [f"keep_channel_history: {DURATION.show(config.keep_channel_history_ms)}"]
     if config.socks:
         lines += [
             "# The SOCKS5 proxy for onion services, and for chain backends outside the local network.",
@@ -249,6 +256,7 @@ def _config(tree: Node) -> Config:
         socks=read_socks(fields.get("socks")),
         lightning_listen=_address(fields.get("lightning_listen"), _LISTEN, listen=True),
         member_listen=_endpoint(fields.get("member_listen")),
+        keep_channel_history_ms=0 if (keep := fields.get("keep_channel_history")) is None else _keep_ms(keep),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -271,6 +279,19 @@ def _check_places(fields: Fields, role: str) -> None:
                 else ""
             )
             raise ProfileError(tree.line, tree.path, text + keys)
+
+
+def keep_ms_of(text: str) -> int | None:
+    """Parse a value of `keep_channel_history`. Return 0 for `forever`, and None if it is invalid."""
+    with suppress(NotAQuantity):
+        return 0 if text == "forever" else DURATION.parse(text) // 1000 * 1000 or None
+    return None
+
+
+def _keep_ms(tree: Node) -> int:
+    if (keep_ms := keep_ms_of(need_text(tree, KEEP_ADVICE))) is None:
+        raise ProfileError(tree.line, tree.path, KEEP_ADVICE)
+    return keep_ms
 
 
 def _store(tree: Node) -> StoreLocation:

@@ -14,8 +14,9 @@ from cluster.io.walletdb.backend_config import BackendConfig, write_chain
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig, write_gateway
 from policy.profile.tree import Mapping
+from policy.profile.units import DURATION
 
-__all__ = ["store_allow_mainnet", "store_chain", "store_gateway", "store_member_listen"]
+__all__ = ["store_allow_mainnet", "store_chain", "store_gateway", "store_keep_history", "store_member_listen"]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
@@ -36,6 +37,17 @@ def store_member_listen(datadir: DataDir, endpoint: str, bind: str) -> None:
     values = {"member_listen": endpoint, "bind": bind}
     sections = {key: [f'{key}: "{value}"'] if value else [] for key, value in values.items()}
     _store(datadir, replace(read_config(datadir), member_listen=endpoint, bind=bind), sections)
+
+
+def store_keep_history(datadir: DataDir, keep_ms: int) -> str:
+    """Set `keep_channel_history` in config.yaml, and return the line. 0 means for ever."""
+    line = f"keep_channel_history: {DURATION.show(keep_ms) if keep_ms else 'forever'}"
+    _store(
+        datadir,
+        replace(read_config(datadir), keep_channel_history_ms=keep_ms),
+        {"keep_channel_history": [line]},
+    )
+    return line
 
 
 def store_allow_mainnet(datadir: DataDir) -> None:

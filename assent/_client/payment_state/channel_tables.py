@@ -49,10 +49,15 @@ CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB)
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS channel_totals (only INTEGER PRIMARY KEY CHECK (only = 1), body BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS side_record (since_ms INTEGER, height INTEGER, PRIMARY KEY (since_ms, height))
+    STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS untold_booking (number INTEGER PRIMARY KEY, at_ms INTEGER, is_invoice INTEGER, id BLOB)
+    STRICT;
 """
 """`moved_ms` is when money was seen to leave or arrive, and `refused_ms` when a payment ended without an approval.
 
-The host's account is not rebuilt from the record log.
+The host's account is not rebuilt from the record log. `side_record` lists the records that may yet be deleted, and
+`untold_booking` the final results that the host has not been told of.
 """
 
 UNAPPROVED_REQUESTS = """
@@ -110,6 +115,7 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
                 " WHERE hash = ? AND paid IS NULL",
                 (body, entry.at_ms, is_restored, entry.payment_hash),
             )
+            db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 1, ?)", (entry.at_ms, entry.payment_hash))
         case InvoiceCancelledRecord():
             db.execute("INSERT OR IGNORE INTO cancelled_invoice VALUES (?, ?)", (entry.payment_hash, body))
             db.execute(
@@ -169,6 +175,8 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
             entry.request_id,
         ),
     )
+    if has_ended and (entry.preimage or not entry.sent_msat):
+        db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 0, ?)", (entry.at_ms, entry.request_id))
     if changed.rowcount and moved_ms is not None:
         db.execute(
             "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)

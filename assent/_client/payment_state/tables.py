@@ -100,7 +100,7 @@ TABLES = (
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _REBUILT = (
-    "channel_account",
+    *("channel_account", "side_record", "untold_booking"),
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *(
@@ -166,7 +166,9 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         case AddressRecord():
             db.execute("UPDATE payment_log SET next_address = max(next_address, ?)", (entry.index + 1,))
         case _:
-            _index_for_programs(db, entry, record.body, is_restored=is_restored)
+            _index_for_programs(db, entry, record.content, is_restored=is_restored)
+    if record.side:
+        db.execute("INSERT OR IGNORE INTO side_record VALUES (?, ?)", (entry.at_ms, height))
     if isinstance(entry, FinalRecord | UsedRecord):
         db.execute(
             "UPDATE payment_log SET next_receive = max(next_receive, ?), next_change = max(next_change, ?)",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from assent._client.channels.history_setting import history_ms, keep_history_for
 from assent._client.channels.host_link import host_of
 from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
@@ -18,6 +19,7 @@ from assent.cli.member.options import channels_unreviewed_option
 from assent.cli.output import Output
 from assent.cli.unreviewed import acknowledge_channels
 from cluster.features.channels.protocol.group import group_of
+from cluster.process.config import read_config
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_shape import quorum_words
 from cluster.protocol.wallets.wallet import Wallet
@@ -65,6 +67,12 @@ _ON_MAINNET = (
     show_default=True,
     help="How long to wait for the owners' approvals and backups. After a timeout, run the command again to resume.",
 )
+@click.option(
+    "--keep-history",
+    metavar="TIME",
+    help="Let this device delete channel records that nothing needs after this time, such as 30d, or keep them "
+    "`forever` (the default). The accounts stay. It also works for an existing wallet.",
+)
 @channels_unreviewed_option
 def setup(
     call: Call,
@@ -75,6 +83,7 @@ def setup(
     hostile: int,
     host: str,
     timeout: str,
+    keep_history: str | None,
     accept_unreviewed: bool,
 ) -> None:
     """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
@@ -92,6 +101,7 @@ def setup(
     """
     check_wallet_name(name)
     timeout_s = duration_s(timeout, "--timeout")
+    keep_ms = None if keep_history is None else history_ms(keep_history)
     wishes = Wishes(
         name, [node.strip() for node in members.split(",")] if members else [], threshold, hostile, host
     )
@@ -109,7 +119,22 @@ def setup(
             check_new_wallet(client, wallet)
         else:
             call.output.talk(f"wallet {name} already exists")
+    _offer_deletion(call, keep_ms)
     _print_wallet(call.output, wallet, roster, digest(proposal.encoded))
+
+
+def _offer_deletion(call: Call, keep_ms: int | None) -> None:
+    if keep_ms is not None:
+        setting = keep_history_for([call.locate(role) for role in ("", "coordinator", "client")], keep_ms)
+        call.output.talk(
+            f"Set `{setting}` on this device. Add that line to config.yaml on the other members and the host; "
+            "each takes it up at its next start."
+        )
+    elif not read_config(call.locate("client")).keep_channel_history_ms:
+        call.output.talk(
+            "Every record is kept for good. For more than 10,000 payments a day, repeat this command with "
+            "`--keep-history 30d`; an audit then proves only the last 30 days."
+        )
 
 
 def _print_wallet(output: Output, wallet: Wallet, roster: Roster, charter_id: bytes) -> None:

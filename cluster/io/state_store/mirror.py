@@ -134,6 +134,11 @@ class Mirror:
         """Queue the next records from disk for upload. Return False if none are left or the queue is full."""
         return self._feed.fill(chain)
 
+    @property
+    def copied(self) -> int:
+        """The number of records that the store has confirmed."""
+        return self._state.confirmed.head.height
+
     def facts(self, height: int) -> dict[str, object] | None:
         """Return the remote backup's status for `assent status`. `height` is the number of local records."""
         state = self._state

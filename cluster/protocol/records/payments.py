@@ -6,6 +6,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord
@@ -218,6 +219,10 @@ class ChannelRequestRecord(Body, frozen=True):
     last_height: Count
     request: SignedMessage
 
+    def remains(self) -> ChannelRequestRecord:
+        """Return the record with an empty message."""
+        return replace(self, request=SignedMessage(b"", bytes(64)))
+
 
 class ChannelResultRecord(Body, frozen=True):
     """What the client has verified about a request. A later record of the same request repeats all of it.
@@ -243,6 +248,10 @@ class InvoiceRecord(Body, frozen=True):
     amount_msat: _Msat
     note: _Invoice
     expires_ms: Millis
+
+    def remains(self) -> InvoiceRecord:
+        """Return the record with an empty text."""
+        return replace(self, invoice="")
 
 
 class InvoicePaidRecord(Body, frozen=True):

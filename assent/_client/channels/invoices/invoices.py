@@ -209,7 +209,8 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
 
 def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
     record, paid = stored.record, stored.paid
-    unpaid = InvoiceStatus.EXPIRED if wallet.ledger.now_ms() >= record.expires_ms else InvoiceStatus.OPEN
+    has_expired = wallet.ledger.now_ms() >= record.expires_ms or not record.invoice
+    unpaid = InvoiceStatus.EXPIRED if has_expired else InvoiceStatus.OPEN
     unpaid, hashed = InvoiceStatus.CANCELLED if stored.cancelled else unpaid, DESCRIPTION_HASH.get(record)
     return OwnInvoice(
         wallet=wallet.known.wallet.charter.name,

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from assent._client.channels.capacity import refresh_capacity
+from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED
@@ -31,6 +32,7 @@ def refresh_books(wallet: SyncedWallet, line: NewsLine) -> None:
     if not has_service(wallet):
         with suppress(ClusterError):
             catch_up(wallet.ledger, line, _ANSWER_S)
+            HistoryUpkeep(wallet.ledger, line).run_once(_ANSWER_S)
 
 
 def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:

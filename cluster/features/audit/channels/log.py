@@ -55,6 +55,7 @@ class ChannelLog:
     def __init__(self, group: Group) -> None:
         self.group = group
         self.checked = 0
+        self.has_deletions = False
         self.newest = State()
         self.acks: defaultdict[int, dict[Hashes, dict[bytes, Place]]] = defaultdict(dict)
         """By height, entry and member, where a valid acknowledgement was first found."""

@@ -1,12 +1,13 @@
 """Replays one machine's records of a channel log.
 
-No record is ever deleted, and a sleeper stores the certified state on which it goes on. So each machine holds the
-state beneath each of its entries, and the replay needs no other machine.
+A sleeper stores the certified state on which it goes on. So each machine holds the state beneath each of its entries,
+and the replay needs no other machine. After a deletion it begins at the oldest whole state that no gap follows.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from cluster.features.audit.channels.exits import Exits
 from cluster.features.audit.channels.log import ChannelLog, Hashes, Place
@@ -14,7 +15,14 @@ from cluster.features.audit.channels.promises import Promised
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.channels.host.records import Proposed, Reached, StatePiece, StateRecords, Stored
 from cluster.protocol.records.channel_events import EventRecords
-from cluster.protocol.records.channels import ChannelHostRecord, ChannelsBack, ChannelsUnproven
+from cluster.protocol.records.channel_pieces import Form, piece_in
+from cluster.protocol.records.channels import (
+    ChannelHostRecord,
+    ChannelOpenedRecord,
+    ChannelRecord,
+    ChannelsBack,
+    ChannelsUnproven,
+)
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.log import Body
@@ -31,6 +39,19 @@ class Replay:
 
     def __init__(self, chain: RecordLog, log: ChannelLog, exits: Exits) -> None:
         self.chain, self._log, self._exits = chain, log, exits
+        self.first_height: int | None = 0
+        """The height of the state with which the replay begins, or None until that is found after a deletion."""
+
+    def skim(self, body: Body, *, may_begin: bool) -> Reached | Certified | None:
+        """Take a record from before the replay begins. Return its state if the replay can begin with that."""
+        raise NotImplementedError
+
+    def seek(self, body: Body, place: Place, *, may_begin: bool) -> Iterator[str]:
+        """Take a record while `first_height` is None. `may_begin` says that no deleted entry or state follows."""
+        with suppress(ValueError):  # its base is deleted
+            if (first := self.skim(body, may_begin=may_begin)) is not None:
+                self.first_height = first.state.height
+                yield from self._certified(first.state, first.certificate, place)
 
     def read(self, body: Body, place: Place) -> Iterator[str]:
         """Take the wallet's next record. Raise ValueError if it is malformed."""
@@ -63,6 +84,17 @@ class CoordinatorReplay(Replay):
         super().__init__(chain, log, exits)
         self._state, self._records = State(), StateRecords()
 
+    def skim(self, body: Body, *, may_begin: bool) -> Reached | None:
+        """Take a record from before the replay begins. Return its state if the replay can begin with that."""
+        item = (
+            decode(body.payload, Stored).item if may_begin and isinstance(body, ChannelHostRecord) else None
+        )
+        is_whole = isinstance(item, Reached) or (isinstance(item, StatePiece) and _stands_alone(item.data))
+        if is_whole and isinstance(item, Reached | StatePiece) and (reached := self._records.read(item)):
+            self._state = reached.state
+            return reached
+        return None
+
     def read(self, body: Body, place: Place) -> Iterator[str]:
         """Take the wallet's next record. Raise ValueError if it is malformed."""
         match decode(body.payload, Stored).item if isinstance(body, ChannelHostRecord) else None:
@@ -87,6 +119,16 @@ class MemberReplay(Replay):
             isinstance(entry.body, RecoveredRecord | QuarantineRecord | ChannelsUnproven)
             for entry in chain.entries
         )
+
+    def skim(self, body: Body, *, may_begin: bool) -> Certified | None:
+        """Take a record from before the replay begins. Its promise counts from then on, but cannot be judged."""
+        if isinstance(body, ChannelsUnproven | ChannelsBack):
+            self.promised.is_lost = isinstance(body, ChannelsUnproven)
+        can_read = may_begin and isinstance(body, ChannelRecord) and _stands_alone(body.payload)
+        event = self._records.read(body) if can_read or isinstance(body, ChannelOpenedRecord) else None
+        if event is not None:
+            self.promised.add(event)
+        return event if isinstance(event, Certified) else None
 
     def read(self, body: Body, place: Place) -> Iterator[str]:
         """Take the wallet's next record. Raise ValueError if it is malformed, and Refusal for unknown members."""
@@ -138,3 +180,7 @@ class MemberReplay(Replay):
             taken = None
         if taken is None or taken.ours[-1:] != event.channel.ours[-1:]:
             yield f"opened an exit lock of channel {event.channel.id.hex()} for a commitment of no valid entry"
+
+
+def _stands_alone(payload: bytes) -> bool:
+    return (piece := piece_in(payload)) is None or piece.form is Form.WHOLE

@@ -27,6 +27,11 @@ class Payments:
         self._run, self._logs = run, logs
         self._ends = {payment: end for log in logs.values() for payment, end in log.ends().items()}
         self._open = {held.payment for log in logs.values() for held in log.newest.payments}
+        self._is_cut = any(log.has_deletions and any(log.gaps()) for log in logs.values())
+
+    def _report_deletions(self, result: Result) -> None:
+        gap = "entries of a channel log are deleted, so the payments in them cannot be checked"
+        result.gaps += [gap] * (self._is_cut and gap not in result.gaps)
 
     def _subject(self, booked: PaymentBooked) -> Subject | None:
         subject = self._run.subject(booked.request_id)
@@ -43,6 +48,7 @@ class Payments:
             key: (entry, sats) for entry, record in chain.of(PaymentsEnded) for key, _, sats in record.ends
         }
         spends = {}
+        self._report_deletions(result)
         for entry, booked in _first_bookings(chain):
             if (subject := self._subject(booked)) is None:
                 continue  # N6 reports it
@@ -85,6 +91,7 @@ class Payments:
         for chain in self._run.of_role("node"):
             booked.setdefault(chain.identity, set()).update(it.payment for _, it in chain.of(PaymentBooked))
             self._check_bookings(chain, result)
+        self._report_deletions(result)
         for log in self._logs.values():
             for payment, member in (pair for pair in log.approvals() if pair[1] in booked):
                 result.checked += 1

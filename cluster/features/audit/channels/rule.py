@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
+from math import inf
 
 from msgspec.structs import replace
 
@@ -19,6 +20,8 @@ from lightning.values import Refusal
 
 PROGRESS_EVERY = 2_000
 """The number of records between two reports of progress."""
+
+_OF_LOG = frozenset({"channel-entry", "channel-state", "channel-opened", "channel-host"})
 
 
 def every_entry(run: Run, progress: Progress) -> tuple[Result, Mapping[bytes, ChannelLog]]:
@@ -44,6 +47,7 @@ def every_entry(run: Run, progress: Progress) -> tuple[Result, Mapping[bytes, Ch
         result.findings += _false_retirements(log, members)
         _check_stored(run, log, members, result)
         _report_gaps(log, name, result)
+        _report_deletions(log, replays, name, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result, logs
 
@@ -59,10 +63,19 @@ def _all_epochs(run: Run, wallet_id: bytes) -> Group:
 def _replay(replay: Replay, wallet_id: bytes, result: Result) -> Iterator[None]:
     """Pass a machine's records to its replay, and yield after each."""
     chain = replay.chain
+    own = (
+        row for row in chain.source.rows if row.record.wallet_id == wallet_id and row.record.kind in _OF_LOG
+    )
+    if last_gap := max((row.height for row in own if not row.record.content), default=0):
+        replay.first_height = None
     for entry in (entry for entry in chain.entries if entry.wallet_id == wallet_id):
         place = Place(chain.name, chain.file, entry.height)
         try:
-            result.findings += map(place.finding, replay.read(entry.body, place))
+            if replay.first_height is None:
+                faults = replay.seek(entry.body, place, may_begin=entry.height > last_gap)
+            else:
+                faults = replay.read(entry.body, place)
+            result.findings += map(place.finding, faults)
         except ValueError:
             result.findings.append(place.finding("a record about channels is malformed"))
         except Refusal as refusal:
@@ -90,11 +103,12 @@ def _check_stored(run: Run, log: ChannelLog, members: Sequence[MemberReplay], re
     for identity in dict.fromkeys(member.chain.identity for member in members):
         own, name = [it for it in members if it.chain.identity == identity], run.roster.name_of(identity)
         stored = set().union(*(member.acknowledged for member in own))
+        first = max(inf if it.first_height is None else it.first_height for it in own)
         lacking = sorted(
             (height, signers[identity])
             for height, rivals in log.acks.items()
             for hashes, signers in rivals.items()
-            if identity in signers and (height, hashes) not in stored
+            if identity in signers and height > first and (height, hashes) not in stored
         )
         has_lost = any(member.has_lost_records for member in own)
         newest = max(member.promised.state.height for member in own)
@@ -127,3 +141,10 @@ def _report_gaps(log: ChannelLog, name: str, result: Result) -> None:
     if gaps := list(log.gaps()):
         result.gaps.append(f"{name}: no database has the channel log's certified entries {spans(gaps)}")
     result.notes.append(f"{name}: its channel log has {log.newest.height:_} certified entries")
+
+
+def _report_deletions(log: ChannelLog, replays: Sequence[Replay], name: str, result: Result) -> None:
+    for replay in (replay for replay in replays if replay.first_height != 0):
+        log.has_deletions, first = True, replay.first_height
+        rest = "has no whole state left" if first is None else f"is replayed from height {first:_}"
+        result.gaps.append(f"{name}: {replay.chain.name} has deleted older history, and {rest}")

@@ -29,8 +29,10 @@ from lightning.preimages import InvoiceLock, check_invoice_lock
 from lightning.values import Refusal, Value
 from taproot.invoices import NotProven
 
+INVOICES = "invoices"
+
 MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
-"""A client's allowance of invoices, since each stays on disk for ever. One that is paid does not count."""
+"""A client's allowance of invoices, since each may stay on disk for ever. One that is paid does not count."""
 
 _UNKNOWN = Refused(
     Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
@@ -72,7 +74,7 @@ class Invoices:
 
     def __init__(self, wallet: WalletParts, hints: Hints) -> None:
         self._wallet, self._hints = wallet, hints
-        self._shelf = wallet.shelves.add("invoices", Issued)
+        self._shelf = wallet.shelves.add(INVOICES, Issued)
         self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 

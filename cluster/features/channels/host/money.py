@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.features.channels.host import filling
+from cluster.features.channels.host.bookings import Bookings
 from cluster.features.channels.host.fee_following import FeeFollower
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
@@ -21,6 +22,7 @@ from cluster.features.channels.protocol.payments import (
     AskPayments,
     AskQuote,
     CancelInvoices,
+    ConfirmBooked,
     InvoiceNews,
     PayInvoices,
     PaymentAsks,
@@ -43,8 +45,9 @@ class Money:
     def __init__(self, wallet: WalletParts, payer: PayerSide) -> None:
         self._wallet, self.payer = wallet, payer
         self.hints = Hints(wallet)
-        self._invoices = Invoices(wallet, self.hints)
-        self._receiver = Receiver(wallet, self._invoices)
+        self.invoices = Invoices(wallet, self.hints)
+        self.bookings = Bookings(wallet, self.invoices)
+        self._receiver = Receiver(wallet, self.invoices)
         self._fees = FeeFollower(wallet)
         self.settlements = Settlements(wallet)
         self._refill_at_ms = 0
@@ -64,6 +67,9 @@ class Money:
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
         wallet = self._wallet
+        if isinstance(asks, ConfirmBooked):
+            self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
+            return send_news(wallet, message, blank_news(wallet))
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
         elif not isinstance(asks, AskInvoices | AskPayments | CancelInvoices):
@@ -71,13 +77,13 @@ class Money:
         if isinstance(asks, AskQuote | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
-            news = [self._invoices.news(payment_hash) for payment_hash in asks.hashes]
+            news = [self.invoices.news(payment_hash) for payment_hash in asks.hashes]
         elif isinstance(asks, CancelInvoices):
-            news = self._invoices.cancel(asks.hashes, message.header.sender)
+            news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
-            news = self._invoices.restore(asks.invoices, message.header.sender)
+            news = self.invoices.restore(asks.invoices, message.header.sender)
         elif self._can_be_paid():
-            self._held.append((message, tuple(self._invoices.add(asks.invoices, message.header.sender))))
+            self._held.append((message, tuple(self.invoices.add(asks.invoices, message.header.sender))))
             wallet.rounds.call_roll()
             return self._send_held()
         else:
@@ -108,7 +114,7 @@ class Money:
     def end_turn(self) -> None:
         """Store and send what this turn has collected."""
         self._wallet.preimages.store()
-        self._invoices.tell_clients()
+        self.invoices.tell_clients()
         self._send_held()
 
     def _send_held(self) -> None:
@@ -144,9 +150,9 @@ class Money:
         """Store the preimages that another host, or this one before it lost its records, has put into the log."""
         for accepted in self._wallet.records.state.accepted:
             if accepted.preimage is not None:
-                self._invoices.mark_paid(accepted, accepted.preimage)
+                self.invoices.mark_paid(accepted, accepted.preimage)
 
     def _learned(self, payment_hash: bytes, preimage: bytes) -> None:
         if (accepted := self._wallet.records.state.accepted_for(payment_hash)) is not None:
-            self._invoices.mark_paid(accepted, preimage)
+            self.invoices.mark_paid(accepted, preimage)
         self.payer.fulfilled(payment_hash, preimage)

@@ -46,7 +46,7 @@ class Shelf(Generic[_T]):
             return self.open[key]
         payload = self._ended.get(key, self._ended_before.get(key))
         if payload is None:
-            payload = next(self._archived(key), b"")
+            payload = next(self.archived(key), b"")
         return decode(payload, self._kind) if payload else None
 
     def apply(self, record: ChannelItemRecord) -> None:
@@ -67,7 +67,8 @@ class Shelf(Generic[_T]):
         """Take note of a snapshot. It is not yet on disk, so only what the one before it archived is forgotten."""
         self._ended_before, self._ended = self._ended, {}
 
-    def _archived(self, key: bytes) -> Iterator[bytes]:
+    def archived(self, key: bytes) -> Iterator[bytes]:
+        """Yield the payloads of a key's archived records, newest first."""
         for record in self._context.past.find(channel_item_mark(self._wallet_id, self._name, key)):
             item = read(record)
             if isinstance(item, ChannelItemRecord) and item.shelf == self._name and key in item.keys:

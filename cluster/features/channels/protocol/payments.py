@@ -85,11 +85,25 @@ class CancelInvoices(Value, frozen=True, tag="cancel-invoices"):
     hashes: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
 
 
+class ConfirmBooked(Value, frozen=True, tag="booked"):
+    """Tells a host of revision 9 that the client has stored the final results of these requests and invoices."""
+
+    payments: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
+    invoices: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
+
+
 BEING_PAID = "invoice-being-paid"
 """The tag of a cancellation that comes after the HTLCs were accepted, and before their preimage is known."""
 
 PaymentAsks = (
-    AskQuote | PayInvoices | AskPayments | AddInvoices | AskInvoices | RestoreInvoices | CancelInvoices
+    AskQuote
+    | PayInvoices
+    | AskPayments
+    | AddInvoices
+    | AskInvoices
+    | RestoreInvoices
+    | CancelInvoices
+    | ConfirmBooked
 )
 
 

@@ -23,7 +23,7 @@ _LATE_IMPORTS = (
     "policy.judging.payments",
     "policy.profile.channels",
 )
-"""What the store and the judges import for channels. It is loaded with the part, while a failure only holds the wallet."""
+"""What store and judges import for channels. It is loaded with the part, while a failure only holds the wallet."""
 
 
 class ChannelPart(Part):

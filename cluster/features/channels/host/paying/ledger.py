@@ -43,6 +43,8 @@ class Ended(Value, frozen=True, tag="ended"):
 
     proof: CertifiedEntry
     stopped: tuple[Stopped, ...] = ()
+    clients: tuple[tuple[bytes, bytes], ...] = ()
+    """The id and the client of each payment whose request the host has."""
 
     def ends(self) -> list[End]:
         """Return the results of the payments."""
@@ -111,7 +113,8 @@ class Ledger:
         if not ends:
             return []
         known = [self.open[end.payment.id] for end in ends if end.payment.id in self.open]
-        ended = Ended(proof, tuple(Stopped(pending.id, pending.stop) for pending in known if pending.stop))
+        stopped = tuple(Stopped(pending.id, pending.stop) for pending in known if pending.stop)
+        ended = Ended(proof, stopped, tuple((pending.id, pending.client) for pending in known))
         self._store(ended, [end.payment.id for end in ends])
         for end in ends:
             self._remove(end.payment.id, is_paid=bool(end.preimage or end.sent_msat))
