@@ -106,6 +106,7 @@ class Accounts:
             cause=_cause(workers, listed),
             lacks_coins=lacks_coins,
             forwarding=self._hints.forwarding(listed.channel),
+            scid=self._hints.scid(listed.channel),
             stuck_s=stuck_s,
             stuck_blocks=stuck_blocks,
             reorganised=self._reorganised(workers.hosted),

@@ -71,6 +71,11 @@ class Hints:
         heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
         return None if heard is None else heard.forwarding
 
+    def scid(self, channel_id: bytes) -> bytes:
+        """Return the short id by which invoices name a channel, or empty bytes."""
+        heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
+        return b"" if heard is None else self._by_alias(channel_id, heard.hint).scid.to_bytes(8)
+
     def funding_height(self, channel_id: bytes) -> int:
         """Return the height in the short id by which the peer knows a channel, or 0."""
         heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)

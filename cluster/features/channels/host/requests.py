@@ -76,6 +76,8 @@ def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> N
     records, context, channel_id = wallet.records, wallet.context, message.header.request_id
     if channel_id in records.notes or channel_id in records.state.used_ids:
         return
+    if any(key[:16] == channel_id[:16] for key in records.notes):  # two clients renew one channel
+        raise Refusal(Tag.ONCE, "another command has asked for this channel; run this one again to follow it")
     check_may_open(wallet, asked)
     proposals.free_books(wallet)
     request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)

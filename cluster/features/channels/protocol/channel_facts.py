@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from msgspec import Meta
+
 from cluster.features.channels.protocol.orders import Refused
 from lightning.values import U32, Msat, Value
 
@@ -32,6 +36,7 @@ class ChannelFacts(Value, frozen=True):
         is_peer_untried: the peer was connected until the host hung up for lack of members.
         lately: for how many seconds and blocks an opening or a close has had a cause, or a peer that is back has
             not resumed the channel.
+        scid: the short id by which invoices name it, in 8 bytes, or none.
     """
 
     is_connected: bool = False
@@ -50,3 +55,4 @@ class ChannelFacts(Value, frozen=True):
     silence: Refused | None = None
     is_peer_untried: bool = False
     lately: tuple[U32, U32] | None = None
+    scid: Annotated[bytes, Meta(max_length=8)] = b""
