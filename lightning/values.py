@@ -64,7 +64,7 @@ def decode(data: bytes, kind: type[_T]) -> _T:
     try:
         return msgspec.msgpack.decode(data, type=kind)
     except (msgspec.DecodeError, RecursionError) as fault:
-        raise ValueError(f"malformed {kind.__name__}: {fault}") from None
+        raise ValueError(f"malformed {getattr(kind, '__name__', 'value')}: {fault}") from None
 
 
 def digest(domain: str, value: object) -> bytes:
