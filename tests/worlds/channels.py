@@ -151,7 +151,8 @@ class Chain:
         for height, mined in self.mined:
             trace = advance(trace, height, mined)
             if second_scripts and mined.txid in second_scripts:
-                trace = replace(trace, second_script=second_scripts[mined.txid]) if trace.closing else trace
+                is_own = (watch.terms.txid, watch.terms.vout) in mined.spends
+                trace = replace(trace, second_script=second_scripts[mined.txid]) if is_own else trace
         return trace
 
 
