@@ -1,0 +1,75 @@
+"""The hash of a state by its head and pieces, and the limits that differ between versions of the rules."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_log import tag_of
+from worlds.full_wallet import BIG, FullWallet
+
+from lightning.book import MAX_BITS
+from lightning.log import handover, sizes, validator
+from lightning.log import state as states
+from lightning.log.certificates import check_certified, state_hash
+from lightning.log.state import State
+from lightning.log.steps import Entry, NamedSigners, Resume
+from lightning.log.tags import Tag
+from lightning.values import decode, digest, encode
+
+
+@pytest.fixture(scope="module")
+def world():
+    return FullWallet()
+
+
+@pytest.mark.parametrize("rules", [1, 2, 3])
+def test_older_rules_hash_the_whole_state(world, rules):
+    state = replace(world.state, rules=rules)
+    assert state_hash(world.group, state) == digest("state", (world.group, state))
+
+
+def test_the_hash_fixes_each_piece_their_order_and_the_shared_fields(world):
+    full = world.full
+    others = (
+        full,
+        full.with_channel(replace(full.channels[77], signed_at=1)),
+        replace(full, channels=full.channels[::-1]),
+        replace(full, accepted=(replace(full.accepted[0], preimage=None), *full.accepted[1:])),
+        replace(full, accepted=full.accepted[::-1]),
+        replace(full, payments=()),
+    )
+    assert len({state_hash(world.group, state) for state in others}) == len(others)
+
+
+def test_only_a_changed_channel_is_hashed_again(world, monkeypatch):
+    state_hash(world.group, world.full)
+    hashed, changed = [], replace(world.full.channels[5], signed_at=1)
+    monkeypatch.setattr(states, "digest", lambda domain, value: hashed.append(value) or bytes(32))
+    state_hash(world.group, world.full.with_channel(changed))
+    assert hashed == [changed]
+
+
+@pytest.mark.parametrize(("rules", "tag"), [(3, Tag.LOG_CERTIFICATE), (4, None)])
+def test_under_older_rules_no_member_lists_more_than_32_channels(world, rules, tag):
+    listed = [bytes(32)] * 33
+    shown = world.certified(State(5, rules), listed)
+    assert tag_of(check_certified, world.group, shown.state, shown.certificate) == tag
+    retirement = handover.sign_retirement(world.group, shown.state, 0, listed, world.members[0].sign)
+    assert tag_of(handover.check_retirement, world.group, shown.state, retirement) == tag
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_the_largest_resume_fits_an_entry(world, has_room, monkeypatch):
+    if not has_room:
+        monkeypatch.setattr(validator, "MAX_ENTRY_BYTES", sizes.MAX_ENTRY_BYTES)
+    old, ids = world.group, [channel.id for channel in world.full.channels]
+    new = replace(old, epoch=b"e" * 32, sharings=(old,))
+    state = replace(world.full, epoch=new.epoch, retiring=b"", handed_at=BIG)
+    lock = world.named().exit_lock
+    lock = replace(
+        lock, lock=replace(lock.lock, number=2**MAX_BITS - 1), branch=(bytes(32),) * (MAX_BITS + 1)
+    )
+    step = Resume(
+        tuple(handover.sign_retirement(old, state, m.index, ids, m.sign) for m in world.members),
+        tuple((key, NamedSigners(world.everyone, lock)) for key in ids),
+    )
+    entry = decode(encode(Entry(BIG + 1, world.certified(state).certificate, (step,))), Entry)
+    assert tag_of(validator.apply, new, state, entry) == (None if has_room else Tag.LOG_STEP)
