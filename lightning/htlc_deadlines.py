@@ -6,13 +6,16 @@ from collections.abc import Container, Iterator
 
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
+from lightning.group import Group
 from lightning.htlc_duties import HtlcOutputs
 from lightning.log.capacity import is_small
+from lightning.log.commitments import is_vouched
 from lightning.log.failing import failed_parts, paying_channels
 from lightning.log.paying import open_ids
+from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.state import Channel, Settle, State
-from lightning.log.steps import Fact, FactKind
+from lightning.log.steps import Certificate, Fact, FactKind
 from lightning.sightings import Sight, Trace
 from lightning.terms import Htlc
 
@@ -27,6 +30,21 @@ def live_htlcs(channel: Channel) -> set[Htlc]:
     """Return the HTLCs that any live commitment of either side has."""
     balances = [ours.balances for ours in channel.ours] + [theirs.balances for theirs in channel.theirs]
     return {htlc for each in balances for htlc in each.htlcs}
+
+
+def htlcs_in_flight(channel: Channel) -> set[Htlc]:
+    """Return the HTLCs to show to the owner. The last revocation of a payment may enter the log much later."""
+    return set() if is_at_rest(channel) else live_htlcs(channel)
+
+
+def has_revoked_its_htlcs(group: Group, certificate: Certificate | None, channel: Channel | None) -> bool:
+    """Return True if only a commitment of ours has HTLCs, and w members vouch that it can never be signed.
+
+    That counts in the state with the next entry, but a host that stops before it must not cause an exit.
+    """
+    if certificate is None or channel is None or len(channel.theirs) > 1:
+        return False
+    return is_at_rest(channel) and is_vouched(group, certificate, channel)
 
 
 def overdue(state: State, tip: int) -> set[bytes]:

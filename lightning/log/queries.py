@@ -51,6 +51,18 @@ def has_uncounted_revocation(state: State) -> bool:
     return any(len(channel.ours) == 2 and not channel.must_close for channel in state.channels)
 
 
+def has_updates(channel: Channel) -> bool:
+    """Return False if a `sign` would have nothing of the peer's to return, settle or fail."""
+    return bool(channel.taken or (channel.ours and channel.ours[-1].balances.htlcs))
+
+
+def is_at_rest(channel: Channel) -> bool:
+    """Return True if every HTLC has ended, and at most a revocation that frees nothing has yet to count."""
+    if channel.signed or channel.acked or has_updates(channel) or channel.must_close or not channel.theirs:
+        return False
+    return not channel.theirs[-1].balances.htlcs and all(isinstance(it, Settle) for it in channel.returned)
+
+
 def is_book_low(channel: Channel) -> bool:
     """Return True if the channel should close before its book is used up."""
     return capacity.is_book_low(channel)

@@ -56,6 +56,7 @@ class Many(channels.Cluster):
         terms_text = policy._terms_text
         with (
             patch.object(policy, name, _with_room(getattr(policy, name))),
+            patch.object(policy, "_DEALER_CAP", _with_room(policy._DEALER_CAP)),
             patch.object(policy, "_terms_text", lambda *terms: _with_room(terms_text(*terms))),
         ):
             return channel_members.made(t, n, _Roomy)

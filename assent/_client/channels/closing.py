@@ -36,6 +36,7 @@ from cluster.features.channels.protocol.requests import (
 )
 from cluster.protocol.roster.roster import CoordinatorEntry
 from lightning.log.mutual import is_quiet
+from lightning.log.queries import is_at_rest
 from lightning.log.state import Stage
 
 __all__ = ["Closing", "close_channel"]
@@ -160,7 +161,12 @@ def _with_risk(info: Channel, status: Status) -> Channel:
 def _our_fee_sats(status: Status, channel_id: bytes, fee_sats: int) -> int:
     """Return what we pay after a request for this fee. A higher one that is signed cannot be taken back."""
     channel = status.state.channel(channel_id)
-    if channel is not None and channel.ours and is_quiet(channel) and is_left_to_peer(channel, fee_sats):
+    if (
+        channel is not None
+        and channel.ours
+        and (is_quiet(channel) or is_at_rest(channel))
+        and is_left_to_peer(channel, fee_sats)
+    ):
         return 0
     return max(fee_sats, close_progress(status, channel_id).paid_sats)
 

@@ -32,7 +32,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
-from lightning.htlc_deadlines import live_htlcs
+from lightning.htlc_deadlines import htlcs_in_flight
 from lightning.log.certificates import check_certified
 from lightning.log.state import Channel as CertifiedChannel
 from lightning.log.state import Stage
@@ -259,7 +259,7 @@ def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> C
     if not channel.ours:
         return info
     if channel.stage is Stage.FUNDED:
-        live = sorted(live_htlcs(channel), key=lambda htlc: (htlc.expiry, htlc.is_ours, htlc.id))
+        live = sorted(htlcs_in_flight(channel), key=lambda htlc: (htlc.expiry, htlc.is_ours, htlc.id))
         htlcs = (ChannelHtlc(htlc.is_ours, htlc.msat, htlc.payment_hash.hex(), htlc.expiry) for htlc in live)
         info = replace(info, htlcs=tuple(htlcs))
     balances = channel.ours[-1].balances

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
 from lightning.group import Group
-from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs, overdue
+from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, overdue
 from lightning.log.closing_duty import book_warning, locks_left
+from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
@@ -26,7 +27,7 @@ def exit_height(state: State, channel: Channel) -> int | None:
     """Return the height of the chain at which an HTLC makes the members exit, or None if there is none."""
     accepted = (each for each in state.accepted if any(part.channel == channel.id for part in each.parts))
     alone = replace(state, channels=(channel,), accepted=tuple(accepted))
-    expiries = {htlc.expiry for htlc in live_htlcs(channel)}
+    expiries = {htlc.expiry for htlc in htlcs_in_flight(channel)}
     heights = sorted({expiry + blocks for expiry in expiries for blocks in (-EXIT_BLOCKS, GRACE_BLOCKS)})
     # The members' own rule decides among the few heights. A node computes this in its main loop for every status.
     first = bisect_left(heights, True, key=lambda tip: bool(overdue(alone, tip)))
@@ -56,7 +57,9 @@ def books_of(channels: Iterable[Channel], tip: int) -> tuple[ChannelBook, ...]:
 def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[int], fee_rate: int) -> int:
     """Return the amount of one more coin with which the wallet can pay for these exits and their open HTLCs."""
     needed = sum(exit_cost_sats(channel.proposal.limits.max_htlcs, fee_rate) for channel in exits)
-    incoming, outgoing = (sum(len(each.parts) for each in held) for held in (state.accepted, state.payments))
+    paid = (state.channel(part.channel) for each in state.accepted for part in each.parts)
+    incoming = sum(channel is None or not is_at_rest(channel) for channel in paid)
+    outgoing = sum(len(each.parts) for each in state.payments)
     needed += htlcs_cost_sats(incoming, outgoing, fee_rate) if exits else 0
     return missing_coin_sats(needed, coins_sats)
 

@@ -82,7 +82,7 @@ class ChannelWorkers:
             return None
         if not channel.ours:
             return partial(_drop, hosted)
-        if (action := _fact_due(hosted, channel)) is not None:
+        if (action := updates.lingering_due(hosted) or _fact_due(hosted, channel)) is not None:
             return action
         if not hosted.needs_peer or hosted.is_exiting or hosted.is_outdated or not channel.theirs:
             return None

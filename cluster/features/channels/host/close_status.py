@@ -14,7 +14,7 @@ from cluster.features.channels.protocol.closes import (
 )
 from cluster.features.channels.protocol.reports import Relay
 from lightning.bolt3.tx import Tx
-from lightning.htlc_deadlines import live_htlcs
+from lightning.htlc_deadlines import htlcs_in_flight
 from lightning.terms import Htlc
 from lightning.values import Refusal
 from lightning.views import Ending
@@ -69,7 +69,7 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         text = "the peer is connected, but has not resumed the channel and may have forgotten it"
         advice = f"if that lasts, run {_command(hosted)} {WITH_FORCE}"
         return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; {advice}") if is_late else None
-    if htlcs := live_htlcs(hosted.channel):
+    if htlcs := htlcs_in_flight(hosted.channel):
         return _waiting_for(hosted, htlcs)
     if close.has_sent_shutdown and (close.offer or close.their_script is None):
         warning = talk.warning or attempts.warning

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from hashlib import sha256
 
 from msgspec.structs import replace
@@ -33,20 +34,27 @@ def fill(
         with suppress(Refusal):
             check_upgradable(wallet)
             entry.add(Upgrade(PAYMENT_RULES))
-    signable, outgoing = _signable(wallet, entry), list[Outgoing]()
-    rates = fees.updates(entry.state)
+    rates, outgoing = fees.updates(entry.state), list[Outgoing]()
+    takes = (step.offered.channel for step in entry.steps if isinstance(step, Take))
+    due = dict.fromkeys((*(channel.id for channel in wallet.with_updates.of(entry.state)), *takes, *rates))
+    signable = _signable(wallet, entry, filter(None, map(entry.state.channel, due)))
+
+    @cache
+    def usable() -> list[Channel]:
+        others = _signable(wallet, entry, (it for it in entry.state.channels if it.id not in due))
+        ready = {hosted.id for hosted in (*signable, *others) if hosted.takes_htlcs}.difference(rates)
+        return [channel for channel in entry.state.channels if channel.id in ready]
+
     if entry.state.rules >= PAYMENT_RULES:
         facts = htlc_facts(wallet, entry.state)
         if entry.steps or facts or wallet.preimages.is_overdue:
             entry.add_each(wallet.preimages.steps(entry.state))
         entry.add_each(facts)
         receiver.decide(entry)
-        usable = [
-            known_channel(entry.state, hosted.id)
-            for hosted in signable
-            if hosted.takes_htlcs and hosted.id not in rates
-        ]
         outgoing += payer.fill(entry, usable)
+    signable += [
+        wallet.channels[key] for key in dict.fromkeys(it.channel for it in outgoing) if key not in due
+    ]
     for hosted in signable:
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
         for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds, rates.get(hosted.id)):
@@ -54,12 +62,12 @@ def fill(
     fees.note_signed(entry.state, rates)
 
 
-def _signable(wallet: WalletParts, entry: NextEntry) -> list[Hosted]:
+def _signable(wallet: WalletParts, entry: NextEntry, channels: Iterable[Channel]) -> list[Hosted]:
     # With its `take`, the point of the peer's commitment 1 is in the log before the peer stops repeating it.
     taking = {step.offered.channel for step in entry.steps if isinstance(step, Take)}
     return [
         hosted
-        for channel in entry.state.channels
+        for channel in channels
         if queries.may_sign(channel) and (hosted := wallet.channels.get(channel.id)) is not None
         if (channel.their_next_point or hosted.note.second_point)
         and (channel.id in taking or hosted.is_talking)

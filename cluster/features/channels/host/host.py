@@ -58,6 +58,9 @@ class Host:
         self._announced: dict[bytes, Announced] = {}
         self._partners: set[bytes] = set()
         self._due_ms = self._offer_at_ms = 0
+        self._needed: set[bytes] = set()
+        self._marks: list[object] = []
+        """What the wallets needed of peers when the connections were last judged."""
         self._reported: set[str] = set()
 
     # For the coordinator.
@@ -143,7 +146,7 @@ class Host:
         now_ms = turn.now.monotonic_ms
         if now_ms >= self._due_ms:
             self._context.enter(turn)
-            for connection in self._peers.connections():
+            for connection in [each for each in self._peers.connections() if each.offers]:
                 with self._contained():
                     self._take_offers(connection)
             with self._contained():
@@ -254,6 +257,11 @@ class Host:
         )
         greetings, peers.greetings = peers.greetings, []
         announcements, peers.announcements = peers.announcements, []
+        heard, peers.heard = peers.heard, set()
+        if announcements or not heard <= self._needed:
+            self._marks = []
+        for wallet in self.wallets.values():
+            wallet.visits.hear(heard)
         for wallet in self.wallets.values():
             for peer, announcement in announcements if wallet.parts.log.leads else ():
                 wallet.announcements.take(peer, announcement)
@@ -293,6 +301,9 @@ class Host:
 
         A peer that calls again stays, with no channel resumed. It would else pause longer after each call.
         """
+        before, self._marks = self._marks, [wallet.peers_mark for wallet in self.wallets.values()]
+        if before and before == self._marks:
+            return
         served: dict[bytes, str] = {}
         stalled: dict[bytes, str] = {}
         for wallet in self.wallets.values():
@@ -303,7 +314,7 @@ class Host:
         for connection in self._peers.connections() if self._context.is_settled else ():
             if connection.peer in stalled and connection.peer not in served and connection.has_sent:
                 connection.hang_up()
-        needed = served.keys() | stalled.keys()
+        needed = self._needed = served.keys() | stalled.keys()
         self._peers.prune(needed, self._named_peers, self._context.now_ms)
         self._partners = needed & partners_in(wallet.parts.records.state for wallet in self.wallets.values())
         self._wanted = {peer: address for peer, address in served.items() if address}

@@ -28,8 +28,9 @@ from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
 from lightning.log.closing_duty import Reason, reason_to_close
+from lightning.log.deltas import Selection
 from lightning.log.fee_rates import excess
-from lightning.log.queries import is_usable
+from lightning.log.queries import has_updates, is_usable
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Proposal, Stage
 from lightning.log.steps import Fund, NamedSigners
@@ -61,6 +62,8 @@ class WalletParts:
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""
     wants_upgrade: bool = False
+    would_pay: Callable[[], bool] = lambda: False
+    with_updates: Selection = field(default_factory=lambda: Selection(has_updates))
     on_failed: Callable[[bytes, Htlc, bytes, int], None] = lambda channel, htlc, reason, code: None
     """Gets a peer's reason or code for failing an HTLC of ours."""
     admits: Callable[[Hosted, Talk], bool] = lambda hosted, talk: True
@@ -123,6 +126,8 @@ class Hosted:
     fund: Fund | None = None
     nonces_ahead: tuple[int, Job[SignerNonces]] | None = None
     """The number of the peer's next commitment, and the round for its nonces that began with its entry."""
+    lingering: Talk | None = None
+    """The talk whose last revocation waits for the next payment's entry."""
     renames: int = 0
     """How often new signers were named since the last `take`."""
     close: CloseAttempts = field(default_factory=CloseAttempts)
@@ -275,7 +280,9 @@ class Hosted:
     def has_book(self) -> bool:
         """True if the host has the channel's book. A channel without it can still close."""
         books = self.wallet.context.books
-        return books is not None and self.channel.proposal.book in books.headers(self.wallet.group)
+        header = self.channel.proposal.book
+        book = None if books is None else books.book(self.wallet.group, header.id)
+        return book is not None and book.header == header
 
     def ping_if_quiet(self) -> bool:
         """Return True while a connected peer has yet to show that it is still there."""

@@ -6,7 +6,7 @@ HTLC is known by the hash of its onion, which is in the log as `Htlc.onion_hash`
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -18,6 +18,9 @@ from lightning.log.state import Channel, State
 from lightning.log.steps import CertifiedEntry
 from lightning.terms import Htlc
 from lightning.values import Refusal
+
+Usable = Callable[[], Sequence[Channel]]
+"""Returns the channels to which the next entry can add HTLCs. It looks at all, so call it only when needed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +51,7 @@ class PayerSide(Protocol):
     def take_report(self, member: int, report: Report) -> None:
         """Take a member's report."""
 
-    def fill(self, entry: NextEntry, usable: Sequence[Channel]) -> Sequence[Outgoing]:
+    def fill(self, entry: NextEntry, usable: Usable) -> Sequence[Outgoing]:
         """Add `Pay` and `End` steps to the next entry, and return the HTLCs to add in it.
 
         The entry already has the peers' commitments and revocations, and known preimages. `usable` are the channels

@@ -17,16 +17,21 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Acked, Certified, Log, Propose
 from lightning.group import Group
 from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
-from lightning.log.queries import has_uncounted_revocation
+from lightning.log.closing_duty import reason_to_close
+from lightning.log.deltas import Selection
+from lightning.log.queries import is_at_rest
 from lightning.log.returning import sure_members
 from lightning.log.sizes import check_listed
-from lightning.log.state import State
+from lightning.log.state import ISOLATION_RULES, Channel, State
 from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take
 from lightning.log.validator import apply, apply_steps, begin
 from lightning.values import Refusal
 
 EMPTY_ENTRY_AFTER_MS = 1_000
 """How long a revocation waits for other steps, before an empty entry makes it count."""
+
+LAST_WAIT_MS = 30_000
+"""How long a revocation that frees nothing waits for the next payment's entry."""
 
 READ_EVERY_MS = 5_000
 
@@ -69,6 +74,7 @@ class LogLeader:
         """Gets the state before each newer one, and the entry between them if that was ours."""
         self._is_woken, self._has_stale_entry = True, False
         self._begun: tuple[Certificate | None, State] | None = None
+        self._revoking = Selection(lambda channel: len(channel.ours) == 2 and not channel.must_close)
         self._built: tuple[Entry, State] | None = None
 
     def lead(self, leads: bool) -> None:
@@ -196,8 +202,32 @@ class LogLeader:
         return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
 
     def _is_empty_entry_due(self) -> bool:
-        has_waited = self._context.now_ms - self._reached_at_ms >= EMPTY_ENTRY_AFTER_MS
-        return has_waited and has_uncounted_revocation(self._records.state)
+        if not (revoking := self._revoking.of(self._records.state)):
+            return False
+        may_wait = all(self.may_wait(it) and len(self._counted(it).ours) == 1 for it in revoking)
+        due_ms = self._reached_at_ms + (LAST_WAIT_MS if may_wait else EMPTY_ENTRY_AFTER_MS)
+        if self._context.now_ms < due_ms:
+            self._context.wake_by(due_ms)
+        return self._context.now_ms >= due_ms
+
+    def _counted(self, channel: Channel) -> Channel:
+        return self.begun().channel(channel.id) or channel
+
+    def may_wait(self, channel: Channel) -> bool:
+        """Return True if neither a payment nor a close needs the channel's last revocations in the log."""
+        state, note = self._records.state, self._records.notes.get(channel.id)
+        if (
+            note is None
+            or note.closing
+            or note.forcing
+            or note.is_shut_down
+            or (note.view and note.view.ending)
+        ):
+            return False
+        is_open = reason_to_close(self._group, state, channel) is None and not self._members.exiting(
+            channel.id
+        )
+        return state.rules >= ISOLATION_RULES and is_open and is_at_rest(channel)
 
     def _read(self) -> Job[None]:
         """Catch up with the members. An entry that one of them holds comes first, since a rival could block the log."""

@@ -197,6 +197,8 @@ class Peers:
         self.announcements: list[tuple[bytes, NodeAnnouncement]] = []
         self.greetings: list[tuple[bytes, wire.ChannelReestablish]] = []
         """They count in the same way, since a peer that finds us behind may send `error` and disconnect at once."""
+        self.heard: set[bytes] = set()
+        """The peers that have spoken, come or gone since the host last looked."""
         self._by_peer: dict[bytes, Connection] = {}
 
     def connection(self, peer: bytes) -> Connection | None:
@@ -218,12 +220,15 @@ class Peers:
                     number, peer, features, self.actions, now_ms, now_ms, event.is_direct
                 )
                 self.failures.pop(peer, None)
+                self.heard.add(peer)
             case Unreachable(peer=peer, reason=reason):
                 self.failures[peer] = reason
             case Disconnected(connection=number, reason=reason) if connection := self._numbered(number):
                 connection.is_open, self.failures[connection.peer] = False, reason
+                self.heard.add(connection.peer)
             case Received(connection=number, message=message) if connection := self._numbered(number):
                 connection.heard_at_ms, connection.pinged_at_ms = now_ms, None
+                self.heard.add(connection.peer)
                 _file(connection, message)
                 if isinstance(message, wire.UpdateFulfillHtlc):
                     self.preimages.append(message.preimage)

@@ -92,7 +92,7 @@ class Receiver:
         """Add an `accept` to the entry for each invoice that is paid in full, and choose the HTLCs to fail."""
         self._open = {
             (channel.id, htlc.id): self._open.get((channel.id, htlc.id)) or self._read(channel.id, htlc)
-            for channel in entry.state.channels
+            for channel in self._wallet.with_updates.of(entry.state)
             if channel.id in self._wallet.channels and self._wallet.channels[channel.id].needs_peer
             for htlc in queries.unused_incoming(entry.state, channel)
         }

@@ -168,6 +168,7 @@ class HostRecords:
         self.certificate: Certificate | None = None
         self.pending: Entry | None = None
         self.notes: dict[bytes, Note] = {}
+        self.notes_taken = 0
         self.states = StateRecords()
         self._payloads: dict[bytes | str, bytes] = {}
         self._has_gap = False
@@ -196,6 +197,7 @@ class HostRecords:
                 self._take_state(item, payload)
             case Note() as note:
                 self.notes[note.channel], self._payloads[note.channel] = note, payload
+                self.notes_taken += 1
                 self._forget_oldest()
 
     def _take_state(self, item: Reached | StatePiece, payload: bytes) -> None:

@@ -21,7 +21,9 @@ class Settlements:
 
     def follow(self, before: State, proof: CertifiedEntry | None) -> None:
         """Store what the entry after `before` has decided. Without the entry, nothing is known."""
-        for channel in before.channels:
+        steps = () if proof is None else proof.entry.steps
+        seen = dict.fromkeys(step.fact.channel for step in steps if isinstance(step, Seen))
+        for channel in filter(None, map(before.channel, seen)):
             # One entry can close a channel and end its HTLCs.
             stage = (self._records.state.channel(channel.id) or channel).stage
             if proof is not None and stage is Stage.CLOSED and channel.ours:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 
 from cluster.features.channels.host import signing
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Action, Job
+from cluster.features.channels.host.log_leader import LAST_WAIT_MS
 from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, Violation, blaming_peer
 from lightning.log import queries
@@ -127,6 +129,7 @@ def take_revocation(hosted: Hosted, talk: Talk, message: wire.RevokeAndAck) -> N
     nonce, context = _nonce_in(hosted, message), hosted.wallet.context
     if talk.revoked is not None or len(hosted.channel.theirs) != 2:
         raise Violation("the peer has no commitment to revoke", Tag.PREVIOUS_REVOKED)
+    hosted.lingering = None
     talk.revoked, talk.their_nonce = Revoked(hosted.id, message.secret, message.next_point), nonce
     talk.enter_revoked_at_ms = context.now_ms + (COMMITMENT_WAIT_MS if hosted.channel.signed else 0)
 
@@ -144,7 +147,27 @@ def revocation_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not talk.inbox and context.now_ms < talk.enter_revoked_at_ms:
         context.wake_by(talk.enter_revoked_at_ms)
         return None
+    is_idle = not (talk.inbox or talk.updates or hosted.wallet.would_pay())
+    until_ms = talk.enter_revoked_at_ms + LAST_WAIT_MS
+    if is_idle and context.now_ms < until_ms and hosted.wallet.log.may_wait(hosted.channel):
+        hosted.lingering = talk
+        context.wake_by(until_ms)
+        return None
     return partial(_enter_revoked, hosted, talk, talk.revoked)
+
+
+def lingering_due(hosted: Hosted) -> Action | None:
+    """Return the action that enters a waiting revocation whose talk has ended. The peer may never repeat it."""
+    talk = hosted.lingering
+    if talk is None or talk.revoked is None or (talk is hosted.talk and hosted.is_talking):
+        return None
+    return partial(_enter_lingering, hosted, talk, talk.revoked)
+
+
+def _enter_lingering(hosted: Hosted, talk: Talk, revoked: Revoked) -> Job[None]:
+    hosted.lingering = None
+    with suppress(Refusal):
+        yield from _enter_revoked(hosted, talk, revoked)
 
 
 def reconnect_due(hosted: Hosted, talk: Talk) -> Action | None:

@@ -39,6 +39,7 @@ from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.succession import Succession
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.host.visits import Visits
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
@@ -59,7 +60,6 @@ from cluster.protocol.messages.codec import Message
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.group import Group
-from lightning.log.queries import has_uncounted_revocation
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
@@ -86,14 +86,16 @@ class HostedWallet:
         ahead = shelves.add("peers-ahead", PeerAhead)
         self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, ahead)
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
-        self._channels: dict[bytes, ChannelWorkers] = {}
+        self.visits = Visits(self.parts)
+        self._channels = self.visits.channels
         self._awake: set[int] = set()
-        self._tidied_height = -1
+        self._tidied: tuple[int, int] | None = None
         self._returns, self._reminders = Returns(self.parts), Reminders(self.parts)
         self.addresses = AddressRelay(group.wallet_id, context)
         self._trials = Trials(self.parts)
         self.inviter = Inviter(self.parts)
         self.payer = Payer(self.parts)
+        self.parts.would_pay = self.payer.has_approved
         self.money = Money(self.parts, self.payer)
         self.accounts = Accounts(self.parts, self._channels, self.money.hints)
         self.succession = Succession(self.parts)
@@ -107,8 +109,13 @@ class HostedWallet:
     @property
     def is_busy(self) -> bool:
         """True while something waits for a reply or a short timer."""
-        is_waiting = any(worker.is_busy for worker in self._workers()) or self.money.is_busy
-        return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
+        return any(worker.is_busy for worker in self._workers()) or self.money.is_busy
+
+    @property
+    def peers_mark(self) -> object:
+        """A value that changes when the peers that this wallet needs may have, and at least once a second."""
+        others = self.inviter.called(), self._trials.peers(), dict(self.lost_peers)
+        return self.visits.rounds, self.parts.records.notes_taken, self.parts.log.is_working, others
 
     def peers(self) -> dict[bytes, str]:
         """Return the peers with which there may be something to say, and the newest address of each, or ""."""
@@ -136,6 +143,7 @@ class HostedWallet:
         workers = self._channels[hosted.id] = ChannelWorkers(
             hosted, partial(accept_channel, hosted, talk, offer, self.inviter.declined)
         )
+        self.visits.wake_all()
         workers.main.run(self.parts.context.now_ms)
 
     def take_greeting(self, peer: bytes, greeting: wire.ChannelReestablish) -> None:
@@ -150,6 +158,7 @@ class HostedWallet:
         parts, report = self.parts, replies.report
         was_called = parts.members.hear(member)
         if report is not None:
+            self.visits.take_report(parts.members.reports().get(member), report)
             parts.members.take_report(member, report)
             self._claims.report(member, report.claims, parts.context.now_ms)
             if parts.log.leads:
@@ -167,7 +176,8 @@ class HostedWallet:
     def answer(self, request: Request, message: Message) -> Status | HostAnswer | None:
         """Carry out a client's request, and return the status. Return None if the client should ask again."""
         book_bytes, refused = 0, None
-        self._follow_records()
+        self.visits.wake_all()
+        self.visits.follow()
         if isinstance(request.asks, HostAsks):
             return self._recovery.answer(request.asks, message)
         try:
@@ -201,7 +211,7 @@ class HostedWallet:
 
     def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""
-        self._follow_records()
+        self.visits.follow()
         try:
             requests.check_host(self.parts)
             self.money.answer(asks, message)
@@ -214,12 +224,16 @@ class HostedWallet:
         awake = set(parts.members.awake())
         for worker in self._workers() if awake - self._awake else ():
             worker.hurry()
+        if awake != self._awake:
+            self.visits.wake_all()
         self._awake = awake
         self.upgrader.run()
         for _ in range(_MAX_PASSES):
-            self._follow_records()
+            self.visits.follow()
             has_paid = parts.log.leads and self.money.run(now_ms)
-            if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
+            moved = [worker for worker in self._workers() if worker.run(now_ms)]
+            self.visits.rest()
+            if not moved and not has_paid:
                 break
         self._recovery.run()
         self.accounts.follow()
@@ -236,7 +250,7 @@ class HostedWallet:
     def _workers(self) -> Iterator[Worker]:
         # These come first, so that a host hears of its successor before it reads the log and calls the peers.
         yield from (self.succession.reader, self.succession.taker, self._notes.worker)
-        for workers in self._channels.values():
+        for workers in self.visits.due.values():
             yield from workers.all
         yield from (self.handover.worker, self._aliases.worker)
         yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
@@ -257,28 +271,12 @@ class HostedWallet:
         for worker in workers.all if workers is not None and hosted.note != note else ():
             worker.hurry()
 
-    def _follow_records(self) -> None:
-        """Give workers to each channel of the log or the notes, and take them from those that have ended."""
-        records = self.parts.records
-        notes = [note for note in records.notes.values() if not note.ended]
-        for proposal in (each.proposal for each in records.state.channels if each.id not in self._channels):
-            notes.append(Note(proposal.channel, proposal.peer, proposal.sats, proposal.we_fund))
-        for note in notes:
-            if note.channel not in self._channels:
-                self._channels[note.channel] = ChannelWorkers(Hosted(self.parts, note))
-        for channel_id, workers in list(self._channels.items()):
-            self.parts.channels[channel_id] = workers.hosted
-            workers.keep_note()
-            workers.rollback.follow()
-            is_over = workers.hosted.logged is None and workers.hosted.note.opening is None
-            if is_over and not any(worker.is_busy for worker in workers.all):
-                del self._channels[channel_id], self.parts.channels[channel_id]
-
     def _delete_used_books(self) -> None:
         parts = self.parts
         books, state = parts.context.books, parts.records.state
-        if books is not None and parts.log.is_current and state.height != self._tidied_height:
-            self._tidied_height = state.height
+        counts = len(state.channels), len(state.used_ids)
+        if books is not None and parts.log.is_current and counts != self._tidied:
+            self._tidied = counts
             in_use = {channel.proposal.book.id for channel in state.channels}
             for header in list(books.headers(parts.group)):
                 if header.id not in in_use and header.id in state.used_ids:

@@ -27,6 +27,7 @@ from cluster.protocol.records.channels import ChannelNotesRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.signer.judge.judgement import Judge
+from lightning.log.deltas import changed
 from lightning.log.state import State
 from lightning.node_key import check_identity_lock
 from lightning.notes import ChannelNote, note_of
@@ -159,9 +160,12 @@ class Hosts:
     def follow(self, turn: Turn) -> None:
         """Give each certified channel with a funding coin a note, and drop those of channels that have left."""
         state = self._membership.state
-        if state is self._noted:
+        before, self._noted = self._noted, state
+        if state is before or (
+            before and before.used_ids == state.used_ids and _has_same_notes(before, state)
+        ):
             return
-        self._noted, known = state, {note.channel: note for note in self.kept.notes}
+        known = {note.channel: note for note in self.kept.notes}
         notes = {key: note for key, note in known.items() if state.channel(key) or key not in state.used_ids}
         for channel in state.channels:
             if note := note_of(channel, known[channel.id].address if channel.id in known else ""):
@@ -176,7 +180,7 @@ class Hosts:
         if isinstance(entry, ChannelNotesRecord):
             kept = decode(entry.payload, Kept)
             self.kept, self.approved, self._record, self._account = kept.notes, kept.approved, entry, None
-            self._aliases = kept.aliases
+            self._aliases, self._noted = kept.aliases, None
             self._membership.take_notes(self.kept.notes)
             self._membership.named_host = self.kept.appointment.change.host if self.kept.appointment else b""
 
@@ -232,3 +236,8 @@ class Hosts:
 
 def _recoverable(kept: HostNotes) -> set[tuple[ChannelNote, bytes | None]]:
     return {(note, kept.identity) for note in kept.notes}
+
+
+def _has_same_notes(before: State, after: State) -> bool:
+    old, new = changed(after.channels, before.channels), changed(before.channels, after.channels)
+    return [note_of(channel, "") for channel in old] == [note_of(channel, "") for channel in new]

@@ -14,8 +14,9 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
-from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
+from lightning.htlc_deadlines import failure_facts, has_revoked_its_htlcs, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
+from lightning.log.certificates import certifiers
 from lightning.log.failing import paying_channels
 from lightning.log.sizes import max_channels
 from lightning.log.state import ISOLATION_RULES, Channel
@@ -134,7 +135,17 @@ class Outlook:
     @cached_property
     def overdue(self) -> set[bytes]:
         """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
-        return {key for state in self._membership.possible for key in overdue(state, self.sight.tip)}
+        member, tip = self._membership, self.sight.tip
+        certified, *others = member.possible
+        due = overdue(certified, tip)
+        if due and certified.rules >= ISOLATION_RULES:
+            group = certifiers(member.group, certified)
+            due = {
+                it
+                for it in due
+                if not has_revoked_its_htlcs(group, member.certificate, certified.channel(it))
+            }
+        return due.union(*(overdue(state, tip) for state in others))
 
     def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:
         """Return what to report. A view that is not fresh has no tip and no fee rate."""

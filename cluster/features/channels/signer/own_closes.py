@@ -16,6 +16,7 @@ from cluster.protocol.records.log import Body
 from cluster.signer.judge.judgement import Judge
 from lightning.log import closing_duty
 from lightning.log.closing_duty import Reason
+from lightning.log.deltas import changed
 from lightning.log.state import Channel, State
 from lightning.log.validator import known_channel
 from lightning.values import Refusal
@@ -41,6 +42,8 @@ class OwnCloses:
         self._locked_since: dict[bytes, int] = {}
         """The same for a missing preimage. It is not stored, since the preimage may come while the member sleeps."""
         self._warned: set[bytes] = set()
+        self._ending: set[bytes] = set()
+        """The channels that have had a reason to close."""
         self._forced: dict[bytes, str] = {}
         self._seen: tuple[State | None, int | None] = None, None
         self._awake_at_ms = 0
@@ -85,19 +88,31 @@ class OwnCloses:
                 self._locked_since, self._seen = {}, (None, None)
             self._awake_at_ms = turn.now.wall_ms
         if self._seen[0] is not state or self._seen[1] != tip:
-            self._seen = state, tip
-            self._warn(tip or 0, turn)
+            (before, last_tip), self._seen = self._seen, (state, tip)
+            is_same = before is not None and (last_tip, before.returns, before.epoch) == (
+                tip,
+                state.returns,
+                state.epoch,
+            )
+            self._follow(
+                changed(before.channels if before and is_same else (), state.channels), tip or 0, turn
+            )
             self._forced = {} if tip is None else dict((*self._locked(tip), *self._overdue(tip, turn)))
 
-    def _warn(self, tip: int, turn: Turn) -> None:
-        for channel in self._membership.state.channels:
+    def _follow(self, channels: Iterable[Channel], tip: int, turn: Turn) -> None:
+        for channel in channels:
+            if (
+                closing_duty.reason_to_close(self._membership.group, self._membership.state, channel)
+                is not None
+            ):
+                self._ending.add(channel.id)
             if channel.id not in self._warned and (text := closing_duty.book_warning(channel, tip)):
                 self._warned.add(channel.id)
                 self._tell(channel, f": {text}", BOOK_LOW, turn)
 
     def _overdue(self, tip: int, turn: Turn) -> Iterator[tuple[bytes, str]]:
         group, state = self._membership.group, self._membership.state
-        for channel in state.channels:
+        for channel in filter(None, map(state.channel, sorted(self._ending))):
             reason = closing_duty.reason_to_close(group, state, channel)
             if reason is not None and not self._is_spent(channel.id):
                 blocks = closing_duty.blocks_until_forced(reason, channel)

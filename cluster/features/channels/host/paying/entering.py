@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
+from cluster.features.channels.host.htlcs import Usable
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.paying.arrivals import SPARE_ENTRIES
 from cluster.features.channels.host.paying.ledger import Ledger
@@ -11,7 +10,6 @@ from cluster.features.channels.host.paying.pending import Pending
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.payments import Progress
 from lightning.log.queries import end_of, free_slots
-from lightning.log.state import Channel
 from lightning.log.steps import Pay, Preimage
 from lightning.log.tags import Tag
 
@@ -34,12 +32,15 @@ def enter_payments(ledger: Ledger, entry: NextEntry) -> None:
             ledger.drop(ledger.open[step.payment.id])
 
 
-def can_wait(ledger: Ledger, entry: NextEntry, usable: Sequence[Channel]) -> bool:
+def can_wait(ledger: Ledger, entry: NextEntry, usable: Usable) -> bool:
     """Return True if no payment is worth an entry now: HTLCs are under way, and no further one could be added."""
-    if entry.steps or any(map(free_slots, usable)) or not any(held.parts for held in entry.state.payments):
+    if entry.steps or not any(held.parts for held in entry.state.payments):
         return False
     entered = {held.payment.id for held in entry.state.payments}
-    return not any(_is_due(p, entry.state.height) for p in ledger.open.values() if p.id not in entered)
+    waiting = [pending for pending in ledger.open.values() if pending.id not in entered]
+    if not waiting and all(held.is_approved for held in entry.state.payments):
+        return True
+    return not any(_is_due(p, entry.state.height) for p in waiting) and not any(map(free_slots, usable()))
 
 
 def end_payments(ledger: Ledger, entry: NextEntry) -> None:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.htlcs import Outgoing
+from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.pacing import WAIT_MS
@@ -36,7 +36,7 @@ from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.types import SignedMessage
-from lightning.log.state import Channel, State
+from lightning.log.state import State
 from lightning.log.steps import CertifiedEntry
 from lightning.terms import Htlc
 from lightning.values import Refusal
@@ -86,6 +86,11 @@ class Payer:
     def is_busy(self) -> bool:
         """True while a payment has not ended."""
         return self._wallet.log.leads and (bool(self._ledger.open) or not self._arrivals.is_empty)
+
+    def has_approved(self) -> bool:
+        """Return True if a payment may need a channel in the next entry."""
+        is_logged = any(held.is_approved for held in self._wallet.records.state.payments)
+        return is_logged or any(pending.verdicts for pending in self._ledger.open.values())
 
     # Clients and members.
 
@@ -172,7 +177,7 @@ class Payer:
 
     # The log and the peers.
 
-    def fill(self, entry: NextEntry, usable: Sequence[Channel]) -> Sequence[Outgoing]:
+    def fill(self, entry: NextEntry, usable: Usable) -> Sequence[Outgoing]:
         """Add `Pay` and `End` steps to the next entry, and return the HTLCs to add in it."""
         if not self._ledger.open and not entry.state.payments:
             return ()

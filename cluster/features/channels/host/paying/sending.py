@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
+from functools import cached_property
 from hashlib import sha256
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.htlcs import Outgoing
+from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.attempts import Attempt, Attempts
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_frozen
@@ -19,7 +21,8 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from lightning.log import queries
 from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat
-from lightning.log.state import MAX_PARTS, Channel, Paying, Payment, State
+from lightning.log.state import MAX_PARTS, Paying, Payment, State
+from lightning.log.validator import known_channel
 from lightning.routing.finding import FirstHop, Wish
 from lightning.routing.routes import Route, onion_for
 from lightning.routing.search import MAX_WORK
@@ -42,12 +45,16 @@ RETRY_MS, _WORK_PER_MS = 400, 100
 class _Room:
     """What the channels can still take in one entry."""
 
-    def __init__(self, state: State, usable: Sequence[Channel], has_peer: bool) -> None:
+    def __init__(self, state: State, usable: Usable, has_peer: bool) -> None:
         self._has_peer = has_peer
-        self.state, self._channels = state, {channel.id: channel for channel in usable}
-        self.hops = {channel.id: planning.first_hop(channel) for channel in usable}
-        self._amounts: dict[bytes, list[int]] = {channel.id: [] for channel in usable}
+        self.state, self._usable = state, usable
+        self._amounts: dict[bytes, list[int]] = defaultdict(list)
         self.vain_searches = self.work = 0
+
+    @cached_property
+    def hops(self) -> dict[bytes, FirstHop]:
+        """What is left in each channel."""
+        return {channel.id: planning.first_hop(channel) for channel in self._usable()}
 
     @property
     def is_full(self) -> bool:
@@ -63,7 +70,7 @@ class _Room:
 
     def _takes_dust(self, channel_id: bytes, msat: int) -> bool:
         try:
-            check_dust(self.state, self._channels[channel_id], [*self._amounts[channel_id], msat])
+            check_dust(self.state, known_channel(self.state, channel_id), [*self._amounts[channel_id], msat])
         except Refusal:
             return False
         return True
@@ -75,7 +82,7 @@ class _Room:
             amounts[route.channel_id].append(route.sent_msat)
         try:
             for channel_id, amounts_msat in amounts.items():
-                queries.check_room(self.state, self._channels[channel_id], amounts_msat)
+                queries.check_room(self.state, known_channel(self.state, channel_id), amounts_msat)
         except Refusal as refusal:
             raise Later(PayTrouble.NO_CAPACITY, refusal.reason) from None
         self._amounts |= amounts
@@ -100,7 +107,7 @@ class Sending:
         if any(attempts.is_waiting for attempts in self._attempts.values()):
             self._wallet.log.wake()
 
-    def fill(self, state: State, usable: Sequence[Channel]) -> list[Outgoing]:
+    def fill(self, state: State, usable: Usable) -> list[Outgoing]:
         """Return the HTLCs to add to `state`, and stop the payments that cannot succeed."""
         has_peer = any(hosted.takes_htlcs for hosted in self._wallet.channels.values())
         room, htlcs = _Room(state, usable, has_peer), []
