@@ -27,6 +27,7 @@ _HALTING_TAGS = {
     "peer-error",
     "member-fault",
     "channel-no-book",
+    "channel-fee-cap",
 }
 _ABSENT = (Condition.PEER_AWAY, Condition.MEMBERS_ASLEEP)
 
