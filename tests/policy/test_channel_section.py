@@ -61,6 +61,7 @@ TIGHTER = [
     ("{fee: 10sat,", "{fee: 9sat,"),
     ("fee_share: 3%", "fee_share: 2%"),
     ("blocks: 2016", "blocks: 2015"),
+    ("  close_fee:", "  book_bits: 17\n  close_fee:"),
     ("  close_fee:", "  opened_by: laptop\n  close_fee:"),
     ("  close_fee:", "  closed_by: [laptop, desk]\n  close_fee:"),
 ]
@@ -164,6 +165,7 @@ def test_a_profile_without_the_section_has_the_digest_of_release_9():
         ("count: 9, ", "", "accept.count"),
         ("peer_delay: 1008", "peer_delay: 1007", "peer_delay"),
         ("our_delay: 2016", "our_delay: 2017", "our_delay"),
+        ("  close_fee:", "  book_bits: 25\n  close_fee:", "book_bits"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 1sat/vB", "commitment_rate"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 101sat/vB", "commitment_rate"),
         ("blocks: 2016", "blocks: 2017", "payments.blocks"),

@@ -23,7 +23,7 @@ from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Sta
 from cluster.io.transport import listening_at
 from policy.profile.wording import sats
 
-__all__ = ["Accepting", "Invitation", "accept_channels", "parse_invitation", "stop_accepting"]
+__all__ = ["Accepting", "Invitation", "accept_channels", "parse_invitation", "peer_command", "stop_accepting"]
 
 USUAL_SATS = 1_000_000
 
@@ -111,6 +111,22 @@ def stop_accepting(link: HostLink) -> Accepting:
     """Have the host decline all offers. It still listens while a channel or its config.yaml needs that."""
     _account(link, link.demand())
     return _described(link, _change(link, AcceptChannels()))
+
+
+def peer_command(link: HostLink, status: Status, peer: bytes, amount_sats: int) -> str:
+    """Return the command by which a connected peer opens a channel. Raise Refused if it would be declined."""
+    account = _account(link, status)
+    check_opening(link, status)
+    if account.is_off:
+        raise Refused(
+            "the host declines all offers; run `assent channel accept` first", code="channel-refused"
+        )
+    if account.rule is not None and account.rule.peers is not None and peer not in account.rule.peers:
+        raise Refused(
+            "this peer may not open channels to us; name it in channels.accept in the members' policies",
+            code="channel-refused",
+        )
+    return _lncli_line(status.node_id, "", _amount_sats(account.rule, amount_sats))
 
 
 def _account(link: HostLink, status: Status) -> Acceptance:

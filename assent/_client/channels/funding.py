@@ -95,12 +95,16 @@ def withdraw(wallet: SyncedWallet, payment_id: bytes) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Funding:
-    """The payments of one wallet for channels of `amount_sats` with `peer`. `again` asks for a second such channel."""
+    """The payments of one wallet for channels of `amount_sats` with `peer`. `again` asks for a second such channel.
+
+    With `only_id`, it is the one payment with that id.
+    """
 
     wallet: SyncedWallet
     peer: bytes
     amount_sats: int
     again: bool = False
+    only_id: bytes = b""
 
     @property
     def order(self) -> Order:
@@ -113,9 +117,13 @@ class Funding:
         """Return the id of the channel that the payment with this id funds."""
         return channel_of(self.wallet, payment_id, self.order.reference)
 
+    def includes(self, payment_id: bytes) -> bool:
+        """Return False if `only_id` names another payment."""
+        return self.only_id in {b"", payment_id}
+
     def earlier(self) -> Iterator[tuple[PaymentState, Payment]]:
         """Yield the payments that this one may repeat, newest first."""
-        for payment_id in list(self.wallet.ledger.index.equal(self.order.fingerprint)):
+        for payment_id in list(filter(self.includes, self.wallet.ledger.index.equal(self.order.fingerprint))):
             state, payment = load(self.wallet, payment_id)
             if payment.stop is not None and not state.confirmations(payment):
                 continue
@@ -130,7 +138,7 @@ class Funding:
 
     def was_sent_since(self, at_ms: int) -> bool:
         """Return True if such a funding was made at this time or later, and was broadcast."""
-        earlier = replace(self, again=False).earlier()
+        earlier = replace(self, again=False, only_id=b"").earlier()
         return any(
             payment.record.at_ms >= at_ms and was_broadcast(state, payment) for state, payment in earlier
         )

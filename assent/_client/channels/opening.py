@@ -57,7 +57,7 @@ def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
         Misbehaviour: the host presented another channel, or one without an exit.
     """
     wallet = command.wallet
-    funding = Funding(wallet, opening.peer.node_id, opening.amount_sats, opening.again)
+    funding = Funding(wallet, opening.peer.node_id, opening.amount_sats, opening.again, opening.payment_id)
     command.sync()
     wallet.online()
     lock = funding.order.fingerprint[:16]
@@ -156,7 +156,7 @@ class _Opener:
         """Have the host agree on the channel with the peer, and hold its funding. Return the payment's id."""
         wallet, channel_id = self.command.wallet, self._unfunded(status)
         if channel_id is None:
-            channel_id, (node_id, address) = self.funding.channel_id(os.urandom(16)), self.opening.peer
+            channel_id, (node_id, address) = self._new_channel_id(status), self.opening.peer
             asked = OpenChannel(
                 node_id, address, self.opening.amount_sats, wallet.next_change(wallet.ledger.state())
             )
@@ -184,12 +184,24 @@ class _Opener:
             raise
         return channel_id[:16]
 
+    def _new_channel_id(self, status: Status) -> bytes:
+        payment_id = self.funding.only_id or os.urandom(16)
+        is_stored = payment_id in self.command.wallet.ledger.state(payment_id).payments
+        if is_stored or any(key.startswith(payment_id) for key in status.state.used_ids):
+            raise Waiting(
+                f"channel {payment_id.hex()[:12]} has changed meanwhile; run this command again",
+                code="channel-waiting",
+            )
+        return self.funding.channel_id(payment_id)
+
     def _unfunded(self, status: Status) -> bytes | None:
         """Return the id of the channel that an interrupted command asked for, or None."""
         for hosted in status.channels:
             payment_id = hosted.channel[:16]
             is_waiting = hosted.phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}
-            is_own = hosted.channel == self.funding.channel_id(payment_id)
+            is_own = self.funding.includes(payment_id) and hosted.channel == self.funding.channel_id(
+                payment_id
+            )
             if (
                 is_waiting
                 and is_own

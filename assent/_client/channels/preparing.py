@@ -76,6 +76,7 @@ class Opening:
         move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
         tries_peer: the peer gets a trial offer before coins are moved.
         confirms_last: the user confirms after the trial. A script at a terminal expects only the passphrase's prompt.
+        payment_id: the id that its funding must have, if any.
     """
 
     peer: Peer
@@ -87,6 +88,7 @@ class Opening:
     book: BookSize = ANY_BOOK
     tries_peer: bool = True
     confirms_last: bool = False
+    payment_id: bytes = b""
 
 
 class TrialStarted(Event, frozen=True):
@@ -317,6 +319,11 @@ class Preparation:
                 f"the channel needs {sats(choice.missing_sats)} more; send that to "
                 f"{receive} and let it confirm{other}"
             )
+            split = self._choose(reserve, [reserve.meanwhile_sats])
+            if 0 < reserve.meanwhile_sats < choice.missing_sats and split and not split.missing_sats:
+                advice += (
+                    f"; a separate coin of {sats(reserve.meanwhile_sats)} for the open channels also suffices"
+                )
         if status is None:
             advice += "; this is an estimate, since the host did not answer"
         return type(shortage)(f"{shortage}; {advice}", code=shortage.code)

@@ -12,13 +12,28 @@ from assent.cli.channel.listing import listed, show
 from assent.cli.channel.opening import open_command
 from assent.cli.channel.options import LIMITS
 from assent.cli.channel.recovery import address, host, recover
+from assent.cli.channel.renewing import renew
 from assent.cli.channel.setup import setup
 
 __all__ = ["channel"]
 
 
 @click.group(
-    commands=[setup, listen, deal, upload, open_command, accept, listed, show, close, address, host, recover],
+    commands=[
+        setup,
+        listen,
+        deal,
+        upload,
+        open_command,
+        accept,
+        listed,
+        show,
+        renew,
+        close,
+        address,
+        host,
+        recover,
+    ],
     epilog=LIMITS,
 )
 def channel() -> None:

@@ -43,6 +43,18 @@ def test_members_needs_the_rules_and_is_the_last_step_of_the_old_members():
     assert tag_of(world.apply) == tag_of(world.apply, Resume(retirements(world))) == Tag.LOG_ORDER
 
 
+def test_older_rules_refuse_a_long_branch_also_where_no_lock_is_checked():
+    world, new = handed_over()
+    [channel], named = world.state.channels, world.named(2)
+    listing = tuple(
+        handover.sign_retirement(world.group, world.state, i, [channel.id], world.members[i].sign)
+        for i in range(3)
+    )
+    for length, tag in ((19, None), (20, Tag.LOG_STEP)):
+        signers = replace(named, exit_lock=replace(named.exit_lock, branch=(fresh(),) * length))
+        assert tag_of(resumed, world, new, Resume(listing, ((channel.id, signers),))) == tag
+
+
 def test_members_waits_for_revocations_fundings_and_preimages():
     world = World().open()
     assert tag_of(world.apply, *UPGRADES, world.take(), Handover(EPOCH)) == Tag.LOG_STEP

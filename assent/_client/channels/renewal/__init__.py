@@ -1,0 +1,1 @@
+"""Replaces a channel by a successor with the same peer."""

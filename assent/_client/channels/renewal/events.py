@@ -1,0 +1,51 @@
+"""What the renewal of a channel reports."""
+
+from __future__ import annotations
+
+from assent.events import Event
+from policy.profile.wording import sats
+
+__all__ = ["RenewalPlanned", "RenewalWaits"]
+
+
+class RenewalPlanned(Event, frozen=True, kw_only=True):
+    """The summary. `new_sats` is what the successor can receive, and `others_sats` what all further channels can."""
+
+    channel: str
+    peer: str
+    amount_sats: int
+    we_fund: bool
+    ours_sats: int
+    old_sats: int
+    new_sats: int
+    others_sats: int
+
+    def describe(self) -> str:
+        """Return what can be received afterwards, and then the steps."""
+        lines = [
+            f"afterwards the wallet can receive about {sats(self.others_sats + self.new_sats)}; now it can receive "
+            f"{sats(self.others_sats + self.old_sats)}"
+        ]
+        if self.we_fund and self.new_sats < self.old_sats:
+            lines.append(
+                "  a channel that you fund receives only what it has paid; `--funder peer` avoids that"
+            )
+        if not self.we_fund and self.ours_sats:
+            lines.append("  a channel that the peer funds pays only what it has received")
+        returns = f", and {sats(self.ours_sats)} less fees returns to the wallet" if self.ours_sats else ""
+        lines.append(
+            f"replace channel {self.channel} with {self.peer}\n"
+            f"  {'you fund' if self.we_fund else 'the peer funds'} a successor of {sats(self.amount_sats)}\n"
+            f"  once that works, the old one closes{returns}"
+        )
+        return "\n".join(lines)
+
+
+class RenewalWaits(Event, frozen=True):
+    """Why the old channel is not closed yet."""
+
+    reason: str
+
+    def describe(self) -> str:
+        """Return the reason."""
+        return f"waiting: {self.reason}"

@@ -1,0 +1,42 @@
+"""Finds this client's open invoices that could not be paid without a channel. No hint can be added to them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice, find_invoice
+from assent._client.channels.results import Channel
+from assent._client.state import SyncedWallet
+from cluster.features.channels.protocol.requests import Status
+from lightning.invoices import read_payable
+from taproot.invoices import NotProven
+
+__all__ = ["depending_on"]
+
+_PAGE = 1_000
+
+
+def depending_on(
+    wallet: SyncedWallet, status: Status, channels: Sequence[Channel], old: Channel
+) -> list[OwnInvoice]:
+    """Return the open invoices that name `old`, and whose amount the other channels that they name cannot receive."""
+    scids = {it.channel.hex(): int.from_bytes(it.facts.scid) for it in status.channels if it.facts}
+    others = {(it.peer, scids.get(it.id)): it.receivable_msat for it in channels if it.id != old.id}
+    needing = []
+    for invoice in _open(wallet):
+        with suppress(NotProven):
+            paths = read_payable(invoice.invoice, wallet.known.wallet.charter.network).hints
+            named = {(path[-1].source.hex(), path[-1].scid) for path in paths if path}
+            is_covered = sum(others.get(key, 0) for key in named) >= invoice.amount_msat
+            if (old.peer, scids.get(old.id)) in named and not is_covered:
+                needing.append(invoice)
+    return needing
+
+
+def _open(wallet: SyncedWallet) -> Iterator[OwnInvoice]:
+    after = 0
+    while page := wallet.ledger.index.invoices.watched(after, _PAGE):
+        after = page[-1][0]
+        invoices = (find_invoice(wallet, payment_hash.hex()) for _, payment_hash in page)
+        yield from (invoice for invoice in invoices if invoice.status is InvoiceStatus.OPEN)

@@ -1,0 +1,324 @@
+"""Opens a channel's successor, and closes the channel once that works. Every step can be repeated."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+
+from msgspec import Struct
+
+from assent._client.channels.accepting import peer_command
+from assent._client.channels.book_copies import BookCopies
+from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.closing import Closing, close_channel
+from assent._client.channels.dealing.sizes import BookSize
+from assent._client.channels.funding import Funding
+from assent._client.channels.host_link import HostLink, host_link, older_coordinator
+from assent._client.channels.invoices.invoices import refresh_invoices
+from assent._client.channels.listing import find_channel
+from assent._client.channels.offers import offers_of
+from assent._client.channels.opening import Opening, open_channel
+from assent._client.channels.peers import Peer
+from assent._client.channels.preparing import ReserveShort
+from assent._client.channels.renewal.events import RenewalPlanned, RenewalWaits
+from assent._client.channels.renewal.open_invoices import depending_on
+from assent._client.channels.renewal.successors import ENDING, Invitations, Successor, funded_successor
+from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
+from assent._client.channels.warnings import ChannelWarningCode
+from assent._client.fees import Fee
+from assent._client.payments.command import PaymentCommand
+from cluster.errors import ClusterError, Refused, UsageError, Waiting
+from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
+from curve import tagged_hash
+from policy.judging import channel_tags
+from policy.profile.wording import sats
+
+__all__ = ["Renewal", "Renewed", "renew_channel"]
+
+_PEER_FEE_SATS = 7_220
+"""What a peer that funds at 10 sat/vB keeps for the commitment, besides its reserve of 1 %."""
+
+_LOOK_EVERY_S = 3.0
+_BOTH_COUNT = (channel_tags.TOTAL, channel_tags.EXIT_COIN, "its cap in channels.dealers")
+_UNROUTABLE = frozenset(
+    {ChannelWarningCode.NO_HINT, ChannelWarningCode.DISABLED, ChannelWarningCode.REORGANISED}
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Renewal:
+    """A renewal as the user asks for it. What is None, and a `book` without bits, stays as in the old channel.
+
+    Attributes:
+        opening: returns how to open a channel with this peer and amount.
+        again: replace a successor that has closed.
+    """
+
+    prefix: str
+    amount_sats: int | None
+    we_fund: bool | None
+    book: BookSize
+    fee: Fee
+    opening: Callable[[Peer, int], Opening]
+    again: bool = False
+
+
+class Renewed(Struct, frozen=True):
+    """The old channel, whose close is published, its successor, and the most that the wallet can now receive."""
+
+    old: Channel
+    new: Channel | None
+    receivable_msat: int
+
+
+def renew_channel(command: PaymentCommand, renewal: Renewal) -> Renewed:
+    """Start or resume a renewal. Raise Waiting if time is up before the old channel's close is published."""
+    command.sync()
+    renewer, locks = _Renewer(command, renewal), command.wallet.locks
+    # One lock for the peer, since two commands could otherwise take the same channel of it as their successor.
+    lock = tagged_hash("assent/channel/renewal", bytes.fromhex(renewer.old.peer))[:16]
+    if not locks.take(lock):
+        raise Waiting(
+            "another command is renewing a channel with this peer; let it end", code="channel-waiting"
+        )
+    try:
+        return renewer.run()
+    except ClusterError as error:
+        error.facts = {**error.facts, **renewer.facts()}
+        raise
+    finally:
+        locks.release(lock)
+
+
+class _Renewer:
+    """`old` and the status are as of the last `_look`. A step may take hours, so each has its own connection."""
+
+    def __init__(self, command: PaymentCommand, renewal: Renewal) -> None:
+        self._command, self._renewal, self._wallet = command, renewal, command.wallet
+        self._client, self._prefix = command.unlocked(), renewal.prefix
+        self._look()
+        copies = BookCopies(self._client.party.datadir, self._wallet.ledger.wallet_id)
+        self._prefix, self._invitations = self.old.id, Invitations(copies.made_directory(), self.old)
+        self._successor: Successor | None = None
+        self._peer_command: str | None = None
+
+    def run(self) -> Renewed:
+        """Take the renewal as far as it goes."""
+        ours, payment_id = funded_successor(self._wallet, self._status, self._listing.channels, self.old)
+        theirs = self._invitations.successor(self._status, self._listing.channels)
+        self._successor = ours if ours and not ours.has_ended else theirs or ours
+        try:
+            self._open_successor(payment_id)
+        except ClusterError as error:
+            if self.old.phase is ChannelPhase.OPEN:
+                is_shared = any(text in str(error) for text in _BOTH_COUNT)
+                both = ", and counts beside its successor" if is_shared else ""
+                error.args = (f"channel {short_id(self.old)} stays open{both}: {error}",)
+            raise
+        # From here on the channel takes no new payment, and the host signs its close once those in flight have ended.
+        wait_s = max(0.0, self._command.deadline - time.monotonic())
+        old = close_channel(
+            self._client, self._wallet, Closing(self.old.id, False, self._renewal.fee, wait_s)
+        )
+        self._look()
+        return Renewed(old, self._new, self._listing.receivable_msat)
+
+    def facts(self) -> dict[str, object]:
+        """Return what a script needs to go on after an error."""
+        return {"successor": self._successor and self._successor.id.hex(), "peer_command": self._peer_command}
+
+    @property
+    def _new(self) -> Channel | None:
+        wanted = self._successor and self._successor.id.hex()
+        return next((info for info in self._listing.channels if info.id == wanted), None)
+
+    def _link(self) -> AbstractContextManager[HostLink]:
+        return host_link(self._client, self._wallet.known.wallet)
+
+    def _look(self) -> None:
+        with self._link() as link:
+            self._status = link.demand()
+            self._listing = link.listing(self._status)
+            if self._status.acceptance is None:
+                raise older_coordinator(link.host().name)
+        self.old = find_channel(self._listing.channels, self._prefix)
+
+    # The successor.
+
+    def _open_successor(self, payment_id: bytes) -> None:
+        """Return once the old channel may close."""
+        successor = self._successor
+        if successor is None or (successor.has_ended and self._renewal.again):
+            self._successor = None
+            self._begin(payment_id)
+        elif successor.has_ended and self.old.phase is ChannelPhase.CLOSED:
+            return
+        else:
+            self._resume(successor)
+        self._wait()
+
+    def _begin(self, payment_id: bytes) -> None:
+        old, asked, invited = self.old, self._renewal, self._invitations.own
+        if old.phase is not ChannelPhase.OPEN and old.phase not in ENDING:
+            raise UsageError(
+                f"channel {short_id(old)} is {old.phase}; renew an open one", code="channel-pending"
+            )
+        if not old.is_certified:  # only the host would vouch for its peer
+            raise Refused(
+                f"channel {short_id(old)} has ended; use `assent channel open`", code="channel-ended"
+            )
+        amount_sats = asked.amount_sats or (invited.sats if invited else old.sats)
+        we_fund = old.we_fund and not invited if asked.we_fund is None else asked.we_fund
+        self._show(amount_sats, we_fund=we_fund)
+        if we_fund:
+            self._fund(payment_id, amount_sats)
+        else:
+            self._invite(amount_sats)
+
+    def _resume(self, successor: Successor) -> None:
+        asked, name = self._renewal, successor.id.hex()[:12]
+        if successor.has_ended:
+            raise _ended(successor)
+        wanted_sats = asked.amount_sats or successor.sats
+        fits = wanted_sats == successor.sats or (not successor.we_fund and wanted_sats < successor.sats)
+        if not fits or asked.we_fund not in {None, successor.we_fund}:
+            raise UsageError(
+                f"it has the successor {name} of {sats(successor.sats)} already; leave out AMOUNT and --funder to go "
+                f"on, or first run `assent channel close {name}`",
+                code="conflicting-options",
+            )
+        if self.old.phase is ChannelPhase.OPEN:
+            self._show(successor.sats, we_fund=successor.we_fund)
+            self._command.ask_to_confirm()
+        if successor.is_own and (self._new is None or self._new.phase is not ChannelPhase.OPEN):
+            self._fund(successor.id[:16], successor.sats)
+
+    def _show(self, amount_sats: int, *, we_fund: bool) -> None:
+        old, new = self.old, self._new
+        abilities = abilities_of(self._status, self._listing.must_stay_on)
+        others = [each for key, each in abilities.items() if key.hex() not in {old.id, new and new.id}]
+        expected_sats = 0 if we_fund else max(0, amount_sats - amount_sats // 100 - _PEER_FEE_SATS)
+        is_ready = new is not None and new.condition is ChannelCondition.READY
+        plan = RenewalPlanned(
+            channel=short_id(old),
+            peer=old.peer,
+            amount_sats=amount_sats,
+            we_fund=we_fund,
+            ours_sats=old.ours_sats or 0,
+            old_sats=old.receivable_msat // 1000,
+            new_sats=abilities[bytes.fromhex(new.id)].inbound_msat // 1000
+            if new and is_ready
+            else expected_sats,
+            others_sats=total_receivable_msat(others) // 1000,
+        )
+        self._wallet.progress(plan)
+
+    def _book(self) -> BookSize:
+        size, channel = self._renewal.book, self._status.state.channel(bytes.fromhex(self.old.id))
+        if size.bits or channel is None:
+            return replace(size, least_bits=size.bits or size.least_bits)
+        bits = min(channel.proposal.book.bits, self._status.book_bits or channel.proposal.book.bits)
+        return BookSize(bits, bits)
+
+    def _fund(self, payment_id: bytes, amount_sats: int) -> None:
+        old, peer = self.old, bytes.fromhex(self.old.peer)
+        if not old.address:
+            raise UsageError(
+                f"the peer's address is not known; give it with `assent channel address {short_id(old)} HOST:PORT`",
+                code="invalid-endpoint",
+            )
+        opening = self._renewal.opening(Peer(peer, old.address), amount_sats)
+        channel_id = Funding(self._wallet, peer, amount_sats).channel_id(payment_id)
+        try:
+            open_channel(
+                self._command, replace(opening, book=self._book(), payment_id=payment_id, confirms_last=True)
+            )
+        finally:
+            if self._command.payment_id == payment_id:
+                self._successor = Successor(channel_id, amount_sats, True, False, is_own=True)
+                self._invitations.withdraw()
+
+    def _invite(self, amount_sats: int) -> None:
+        status, channels, invitations = self._status, self._listing.channels, self._invitations
+        is_there = invitations.own and any(
+            it.sats >= amount_sats for it in invitations.offered(status, channels)
+        )
+        if is_there:
+            self._command.ask_to_confirm()
+        else:
+            self._prepare_for_peer(amount_sats)
+        invitations.invite(amount_sats, channels)
+
+    def _prepare_for_peer(self, amount_sats: int) -> None:
+        status = self._status
+        with self._link() as link:
+            line = peer_command(link, status, bytes.fromhex(self.old.peer), amount_sats)
+            needs_book(link, status, self._client.keys.identity().public, self._book())
+            if status.acceptance and status.acceptance.missing_sats:
+                self._wallet.progress(ReserveShort(status.acceptance.missing_sats, self._listing.wallet))
+            self._command.ask_to_confirm()
+            started = time.monotonic()
+            ensure_book(self._client, link, status, self._book())
+            self._command.extend_wait(time.monotonic() - started)
+        self._peer_command = line
+
+    # Waiting. Each `_why` method returns "" once there is no reason to.
+
+    def _wait(self) -> None:
+        told = ""
+        while True:
+            self._look()
+            if not (reason := self._why_not_working() or self._why_needed()):
+                return
+            if (left_s := self._command.deadline - time.monotonic()) <= 0:
+                raise Waiting(f"{reason}; run this command again to continue", code="channel-waiting")
+            if reason != told:
+                self._wallet.progress(RenewalWaits(told := reason))
+            time.sleep(min(left_s, _LOOK_EVERY_S))
+
+    def _why_not_working(self) -> str:
+        if self._successor is None or not self._successor.we_fund:
+            self._successor = self._invitations.successor(self._status, self._listing.channels)
+        if self._successor is None:
+            return self._why_not_offered()
+        if (new := self._new) is None or new.phase is ChannelPhase.FAILED:
+            raise Refused("its successor has failed; run this command again", code="channel-ended")
+        if new.phase in ENDING:
+            raise _ended(self._successor)
+        if not (new.is_certified and new.condition is ChannelCondition.READY):
+            return f"its successor {short_id(new)} does not work yet ({new.trouble or 'it needs 6 confirmations'})"
+        faults = (warning.message for warning in new.warnings if warning.code in _UNROUTABLE)
+        return next((f"its successor {short_id(new)} cannot be paid yet ({fault})" for fault in faults), "")
+
+    def _why_not_offered(self) -> str:
+        if self._peer_command is None:
+            raise Refused("its successor has failed; run this command again", code="channel-ended")
+        reason = f"the peer's owner must run `{self._peer_command}`"
+        if smaller := self._invitations.offered(self._status, self._listing.channels):
+            return f"{reason}, or give {sats(smaller[0].sats)} as AMOUNT to take its channel {short_id(smaller[0])}"
+        declined = [offer for offer in offers_of(self._status).declined if offer.peer == self.old.peer]
+        last = max(declined, key=lambda offer: offer.at_s, default=None)
+        return reason if last is None else f"{reason} (an earlier offer was declined: {last.reason})"
+
+    def _why_needed(self) -> str:
+        if self.old.phase is not ChannelPhase.OPEN:
+            return ""
+        refresh_invoices(self._client, self._wallet)
+        if not (invoices := depending_on(self._wallet, self._status, self._listing.channels, self.old)):
+            return ""
+        last = max(invoices, key=lambda invoice: invoice.expires_ms)
+        until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(last.expires_ms // 1000))
+        return (
+            f"open invoices need it, the last ({last.payment_hash[:12]}) until {until}; to give them up, run "
+            f"`assent channel close {short_id(self.old)}`"
+        )
+
+
+def _ended(successor: Successor) -> Refused:
+    name = successor.id.hex()[:12]
+    return Refused(
+        f"its successor {name} is closing or closed; see `assent channel show {name}`, or open another with --again",
+        code="channel-ended",
+    )

@@ -1,0 +1,250 @@
+"""`assent channel renew` against a real host and members."""
+
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_client import lay_down
+from worlds.channel_savings import Saver, Unopened
+from worlds.channels import ADDRESS, SATS
+from worlds.forwarding import send_terms
+from worlds.homely import PASS
+from worlds.nested import fresh
+from worlds.two_channels import ManyChannels
+
+from assent._client.channels import books, opening
+from assent._client.channels.funding import Funding
+from assent._client.channels.host_link import HostLink
+from assent._client.channels.renewal import renewing
+from cluster.errors import ChainError, PeerError, Refused, UsageError, Waiting
+from cluster.features.channels.protocol.requests import OpenChannel
+from lightning.dealing import deal
+from lightning.log.tags import Tag
+
+pytestmark = pytest.mark.slow
+
+WAITS = Waiting.exit_code
+
+
+class Renewer(Saver):
+    def words(self, *options):
+        return "renew", self.old[:8], "--fee", "2sat/vB", "--wait", "0s", *options
+
+    def renew(self, *options, fails=0):
+        result = self.channel(*self.words(*options), fails=fails)
+        return result | result.get("error", {})
+
+    def confirm(self, *, terms=True):
+        """Make the newest channel work, and return its id."""
+        self.mine()
+        self.cluster.confirm()
+        self.skip(0)
+        if terms:
+            send_terms(self.cluster)
+        return self.cluster.channel_id.hex()
+
+    def peer_opens(self, sats=SATS):
+        self.cluster.peer.open(sats, 0)
+        self.cluster.wait(lambda: self.cluster.blocks.mempool)
+
+    def phases(self):
+        return [each.phase.value for each in self.cluster.status().channels]
+
+
+@pytest.fixture
+def empty(tmp_path, monkeypatch, capsys):
+    cluster = lay_down(tmp_path, monkeypatch, Unopened)
+    cluster.peer = ManyChannels(cluster.peer)
+    user = Renewer(cluster, tmp_path, monkeypatch, capsys)
+    user.earn(cluster.wallet, 5_000_000)
+    cluster.upload(0)
+    cluster.run(ms=6_000)
+    return user
+
+
+@pytest.fixture
+def ours(empty):
+    empty.open()
+    empty.old = empty.confirm()
+    empty.earn(empty.cluster.wallet, 600_000)
+    return empty
+
+
+@pytest.fixture
+def theirs(empty):
+    empty.earn(empty.cluster.wallet, 600_000)
+    empty.cluster.connect()
+    empty.peer_opens()
+    empty.old = empty.confirm()
+    return empty
+
+
+def test_the_old_channel_closes_once_its_successor_works_and_its_payments_have_ended(ours):
+    cluster, side = ours.cluster, ours.cluster.peer.sides[-1]
+    cluster.pay_invoice(cluster.peer_invoice(40_000_000)[0])
+    side.network.is_holding = True
+    ours("pay", cluster.peer_invoice(5_000_000)[0], "--yes", "--wait", "0s", fails=WAITS)
+    successor = ours.renew("0.015", "BTC", fails=WAITS)["successor"]
+    assert ours.said.index("can receive about 0sat; now it can receive 30_000sat") < ours.said.index(
+        "dealing"
+    )
+    assert ours.renew("0.012btc", fails=UsageError.exit_code)["code"] == "conflicting-options"
+    assert ours.renew(fails=WAITS)["successor"] == successor and ours.phases() == ["open", "pending"]
+    ours.confirm()
+    ours.renew(fails=WAITS)
+    assert not cluster.blocks.mempool
+    side.release()
+    done = ours.renew()
+    assert done["old"]["closing_txid"] and (done["new"]["id"], done["new"]["sats"]) == (successor, 1_500_000)
+    ours.mine()
+    cluster.run(ms=2_000)
+    assert "is closed, and its successor" in ours.printed("channel", *ours.words("--again"), *PASS)
+    assert ours.phases() == ["closed", "open"]
+
+
+def test_an_interruption_at_each_step_leads_to_one_book_and_one_successor(ours, monkeypatch):
+    def interrupt(owner, name):
+        def stop(*_, **__):
+            raise KeyboardInterrupt
+
+        with monkeypatch.context() as patch:
+            patch.setattr(owner, name, stop)
+            ours.renew(fails=130)
+
+    interrupt(books, "finish")
+    interrupt(books, "upload_book")
+    monkeypatch.delattr(books, "deal_into")
+    interrupt(opening._Opener, "_negotiate")
+    interrupt(opening._Opener, "_await")
+    interrupt(Funding, "hold")
+    interrupt(opening._Opener, "_certify")
+    interrupt(opening, "release")
+    interrupt(opening, "_pay")
+    interrupt(renewing._Renewer, "_wait")
+    ours.confirm()
+    interrupt(renewing, "close_channel")
+    interrupt(renewing, "Renewed")
+    ours.renew()
+    assert ours.phases() == ["closing", "open"] and len(ours.sent) == 2
+
+
+def test_neither_a_host_that_hides_the_successor_nor_another_client_gets_a_second(ours, monkeypatch):
+    cluster, before = ours.cluster, ours.cluster.status()
+    successor = ours.renew("0.015btc", fails=WAITS)["successor"]
+    with monkeypatch.context() as patch:
+        patch.setattr(HostLink, "ask", lambda *_: before)
+        assert ours.renew(fails=PeerError.exit_code)["code"] == "channel-forgotten"
+    rival = bytes.fromhex(successor)[:16] + fresh()[:16]
+    assert cluster.ask(OpenChannel(cluster.peer.node_id, ADDRESS, SATS, 1), rival).refused.tag == Tag.ONCE
+    shutil.rmtree("client")
+    shutil.copytree("made", "client")
+    assert ours.renew(fails=WAITS)["successor"] == successor
+    assert ours.phases() == ["open", "pending"]
+
+
+def test_a_late_approval_goes_on_and_a_cancelled_successor_is_replaced(ours):
+    first = ours.renew("0.03btc", fails=WAITS)["successor"]
+    ours.channel("close", first, "--wait", "0s")
+    second = ours.renew("0.025btc", fails=WAITS)["successor"]
+    assert len(ours.sent) == 1
+    ours.approve()
+    ours.renew(fails=WAITS)
+    assert ours.confirm() == second == ours.renew()["new"]["id"]
+    assert ours.phases() == ["closing", "failed", "open"]
+
+
+def test_a_successor_that_fails_or_closes_leaves_the_old_channel_open(ours):
+    first = ours.cluster.peer.sides[0]
+    usual, first.limits = first.limits, replace(first.limits, delay=5_000)
+    assert "stays open" in ours.renew(fails=Refused.exit_code)["text"]
+    first.limits = usual
+    ours.renew(fails=WAITS)
+    ours.channel("close", ours.confirm(), "--fee", "2sat/vB", "--wait", "0s")
+    assert ours.renew(fails=Refused.exit_code)["code"] == "channel-ended"
+    for _ in range(2):
+        ours.renew("--again", fails=WAITS)
+    assert ours.phases() == ["open", "failed", "closing", "pending"]
+
+
+def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch):
+    monkeypatch.delattr(books, "deal_into")
+    assert "--from WALLET" in ours.renew("0.05btc", fails=ChainError.exit_code)["text"]
+    assert "reserve of 340_436sat" in ours.renew("4590000sat", fails=Refused.exit_code)["text"]
+    assert "book_bits: 21" in ours.renew("--payments-a-day", "10000", fails=Refused.exit_code)["text"]
+    with monkeypatch.context() as patch:
+        patch.setattr("policy.judging.channels.total_cap", lambda *_: 1_500_000)
+        assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
+    assert ours.phases() == ["open"]
+
+
+def test_a_wallet_with_one_coin_is_told_the_small_one_that_the_old_channel_needs_meanwhile(empty):
+    empty.open()
+    empty.old = empty.confirm()
+    [sats] = re.findall(r"separate coin of (\w+)sat", empty.renew(fails=Refused.exit_code)["text"])
+    empty.earn(empty.cluster.wallet, int(sats))
+    assert empty.renew(fails=WAITS)["successor"]
+
+
+def test_a_client_that_may_not_deal_names_the_book_and_goes_on_once_it_is_there(ours, monkeypatch):
+    def refuse(*_):
+        raise Refused("deal on another device", code="channels-on-mainnet")
+
+    monkeypatch.setattr(books, "check_dealer", refuse)
+    ours.cluster.upload(1)
+    assert "`--bits 10`" in ours.renew("--bits", "10", fails=Refused.exit_code)["text"]
+    dealer = ours.keys.identity()
+    Path("large.book").write_bytes(
+        deal("regtest", ours.cluster.group.key, 10, dealer.public, dealer.sign, fresh())
+    )
+    ours.channel("upload", "large.book")
+    ours.renew("--bits", "10", fails=WAITS)
+    assert ours.cluster.channel.proposal.book.bits == 10
+
+
+def test_the_peer_funds_the_successor_of_its_channel_and_older_invoices_are_waited_for(theirs):
+    early = theirs("invoice", "create", "5000sat")
+    assert "--local_amt 2000000" in theirs.renew("0.02btc", fails=WAITS)["peer_command"]
+    assert "about 1_972_780sat" in theirs.said
+    theirs.peer_opens(1_500_000)
+    successor = theirs.confirm(terms=False)
+    assert "give 1_500_000sat as AMOUNT" in theirs.renew(fails=WAITS)["text"]
+    assert "cannot be paid yet" in theirs.renew("1_500_000sat", fails=WAITS)["text"]
+    send_terms(theirs.cluster)
+    theirs("invoice", "create", "6000sat")
+    assert early["payment_hash"][:12] in theirs.renew("--wait", "4s", fails=WAITS)["text"]
+    side = theirs.cluster.peer.sides[-2]
+    side.pay(early["invoice"], theirs.cluster.blocks.tip + 147)
+    theirs.cluster.wait(lambda: side.is_quiet)
+    assert theirs.renew()["new"]["id"] == successor and not theirs.sent
+
+
+def test_a_peers_channel_replaces_only_one_channel_and_only_if_it_is_new(theirs):
+    theirs.cluster.upload(1)
+    theirs.peer_opens()
+    first, second = theirs.old, theirs.confirm()
+    for theirs.old in (second, first):
+        assert theirs.renew(fails=WAITS)["successor"] is None
+    theirs.peer_opens()
+    assert theirs.confirm() == theirs.renew()["new"]["id"]
+    theirs.old = second
+    assert theirs.renew(fails=WAITS)["successor"] is None
+
+
+def test_we_can_fund_the_successor_of_a_peers_channel(theirs):
+    assert theirs.renew("--funder", "us", fails=UsageError.exit_code)["code"] == "invalid-endpoint"
+    theirs.channel("address", theirs.old, ADDRESS)
+    theirs.renew("--funder", "us", fails=WAITS)
+    assert "about 0sat" in theirs.said
+    assert theirs.confirm() == theirs.renew()["new"]["id"]
+
+
+def test_nothing_happens_unless_the_user_confirms(ours, monkeypatch):
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.prompt", lambda *_, **__: "no")
+    for funder in ("us", "peer"):
+        ours.printed("channel", *ours.words("--funder", funder), fails=Refused.exit_code)
+    assert ours.phases() == ["open"] and not ours.cluster.status().books
+    ours.printed("channel", *ours.words("--yes"), fails=WAITS)
+    assert ours.phases() == ["open", "pending"]
