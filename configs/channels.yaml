@@ -20,7 +20,7 @@ channels:
   peer_delay: 1008               # blocks in which we can punish the peer for publishing an old state
   our_delay: 2016                # the most blocks that our coins wait after our forced close
   reserve: 200_000sat            # the most that a peer may make us keep in a channel
-  commitment_rate: 10sat/vB      # the highest fee rate of a commitment; on mainnet write 50sat/vB, as a node does
+  commitment_rate: 10sat/vB      # a channel pays only up to this fee rate; on mainnet write 50sat/vB, as a node does
   exit_rate: 25sat/vB            # the wallet keeps coins to close every channel by force at this rate
   close_fee: 20_000sat           # the most that we pay for a mutual close
   payments: {fee: 10sat, fee_share: 3%, blocks: 2016}   # what routing may cost (both together), and how long it may take

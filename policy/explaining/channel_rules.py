@@ -163,8 +163,8 @@ IN_THE_LOG = {
         "The funder can pay the push, the first fee and the anchors.", "open a larger channel"
     ),
     "policy-commitment-fee-range": Rule(
-        "Only the funder sets the fee rate, from 253 sat/kw up to the channel's cap, and can pay it.",
-        "close the channel; a higher `channels.commitment_rate` applies only to new ones",
+        "Only the funder sets the fee rate, within its range and the cap on the fee, and can pay it.",
+        "wait for a lower rate, or close the channel; a higher `channels.commitment_rate` applies only to new ones",
     ),
     "policy-commitment-htlc-count-limit": Rule(
         "Each side keeps the other's limit on the number of its HTLCs, 30 at most.", _ROOM

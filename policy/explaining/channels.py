@@ -16,7 +16,7 @@ _SENTENCES = (
     "Except for one channel's size, this node counts its part of each cap: all in a 2-of-3, two thirds in a 3-of-4.",
     "Channels to this wallet may be opened by: {accept}.",
     "After a forced close, the peer's coins wait at least {peer_delay}, and ours at most {our_delay}.",
-    "A peer may demand a reserve of at most {reserve}, and a commitment pays at most {commitment_rate}.",
+    "A peer may demand a reserve of at most {reserve}, and a channel pays at fee rates up to {commitment_rate}.",
     "The wallet keeps coins to close every channel by force at {exit_rate}. A mutual close costs it at most "
     "{close_fee}.",
     "A payment through channels may ask for {payments}.",
@@ -35,7 +35,7 @@ _KEYS = (
     ("peer_delay", "the fewest blocks that the peer's coins wait after its forced close, up to 2,016", ""),
     ("our_delay", "the most blocks that our coins wait after our forced close", ""),
     ("reserve", "the most that a peer may make us keep in a channel", ""),
-    ("commitment_rate", "the highest fee rate of a commitment, up to `100sat/vB`", ""),
+    ("commitment_rate", "the highest fee rate that we set, and at which a channel opens or pays, up to `100sat/vB`", ""),
     ("exit_rate", "the fee rate at which the wallet's coins must be able to pay every forced close", ""),
     ("close_fee", "the most that we pay for a mutual close", ""),
     ("opened_by", "the clients that may open channels", ""),

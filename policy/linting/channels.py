@@ -52,7 +52,7 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
         yield warning(".reserve", text, f"write {sats(-(-rule.max_sats // 100))}")
     is_mainnet = profile.network is Network.MAINNET
     if rule.commitment_rate < (least := MAINNET_COMMITMENT_RATE if is_mainnet else COMMITMENT_RATE):
-        text = "is below what lnd may propose, and a refused fee update closes the channel"
+        text = "is below what lnd may propose, and at a higher rate the channel cannot pay"
         yield warning(".commitment_rate", text, f"write {rate(least)}")
     if rule.payments.blocks < _CLIENT_BLOCKS:
         text = f"is below the {_CLIENT_BLOCKS:_} blocks that clients ask for, so it refuses their payments"
