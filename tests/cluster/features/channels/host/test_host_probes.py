@@ -1,0 +1,180 @@
+"""Commitments that pay nothing use a book slowly, and hold up no payment."""
+
+import pytest
+from worlds.channel_members import HOST
+from worlds.channels import Cluster
+from worlds.many_peers import Many
+
+from cluster.features.channels.host import probes, receiving
+from cluster.features.channels.host.probes import MAX_PASSES, PACE_MS
+from cluster.features.channels.protocol.payments import PayInvoices
+from lightning.log.closing_duty import locks_left
+
+pytestmark = pytest.mark.slow
+
+MSAT, SOON_MS = 5_000_000, 4_000
+
+
+def use_burst(world):
+    for _ in range(probes.burst_of(world.channel) // 2):
+        world.exchange(1)
+    return world
+
+
+def waiting(world=None):
+    """Return a world in which the commitment with a probe waits."""
+    world = use_burst(world or Cluster().accept())
+    world.peer.add(1)
+    assert not goes_on(world, 500)
+    return world
+
+
+def goes_on(world, ms=SOON_MS):
+    before = world.peer.remote.number
+    return world.run(lambda: world.peer.remote.number > before, ms=ms)
+
+
+def test_htlcs_that_pay_nothing_use_a_book_slowly():
+    """After a burst of a 64th of the book, they get one lock in 20 seconds."""
+    world = Cluster().accept()
+    world.invoice(5_000_000)
+    before, began_ms = locks_left(world.channel), world.now.monotonic_ms
+    for _ in range(12):
+        world.exchange(1)
+    allowed = (
+        (1 << world.channel.proposal.book.bits) // 64 + 1 + (world.now.monotonic_ms - began_ms) // 20_000
+    )
+    assert before - locks_left(world.channel) <= allowed
+
+
+def test_a_wait_is_no_trouble_and_ends_within_the_pace_and_the_burst_comes_back():
+    world = waiting()
+    assert world.shown().trouble is None
+    assert goes_on(world, PACE_MS) and goes_on(world, PACE_MS + 500)
+    world.run(ms=2 * PACE_MS)
+    world.peer.add(1)
+    assert world.run(lambda: world.peer.is_quiet, ms=SOON_MS)
+
+
+def test_payments_take_nothing_from_the_burst():
+    world = Cluster().accept()
+    assert world.be_paid(world.invoice(MSAT)) and world.pay_invoice(world.peer_invoice(MSAT)[0]).preimage
+    assert not world.hosted().parts.shelves["bursts"].open
+
+
+@pytest.mark.parametrize("parts_msat", [(MSAT,), (MSAT // 2, MSAT // 2)])
+def test_unsigned_htlcs_that_pay_an_invoice_end_the_wait_although_probes_keep_coming(parts_msat):
+    world = waiting()
+    ids = world.peer.pay(world.invoice(MSAT).invoice, world.blocks.tip + 147, *parts_msat)
+    while ids[0] not in world.peer.results:
+        world.peer.add(1)
+        assert goes_on(world)
+    assert isinstance(world.peer.results[ids[0]], bytes)
+
+
+def test_parts_in_two_waiting_channels_end_both_waits():
+    world = Many(2, 3)
+    peers = [world.add_peer(), world.add_peer()]
+    for peer in peers:
+        world.use(peer)
+        waiting(world)
+    invoice = world.invoice(MSAT)
+    sent = [(peer, peer.pay(invoice.invoice, world.blocks.tip + 147, MSAT // 2)[0]) for peer in peers]
+    assert world.run(lambda: all(isinstance(peer.results.get(key), bytes) for peer, key in sent), ms=SOON_MS)
+
+
+@pytest.mark.parametrize("may_sign", [True, False])
+def test_our_payment_ends_the_wait(may_sign):
+    """We may not sign while the peer's revocation is behind the commitment that waits."""
+    world = Cluster().accept()
+    assert world.pay_invoice(world.peer_invoice(MSAT)[0]).preimage  # members judge nothing just after a start
+    waiting(world)
+    if not may_sign:
+        world.peer.add(1)
+        assert goes_on(world, PACE_MS) and not goes_on(world, 500) and len(world.channel.theirs) == 2
+    order = world.order(world.peer_invoice(MSAT)[0])
+    world.ask_news(PayInvoices((order[1],)))
+    assert world.run(lambda: order[0] in world.ends, ms=SOON_MS) and world.ends[order[0]].preimage
+
+
+@pytest.mark.parametrize("fail", [False, True])
+def test_the_unsigned_end_of_our_htlc_ends_the_wait(fail):
+    world = use_burst(Cluster().accept())
+    world.peer.network.is_holding, order = True, world.order(world.peer_invoice(MSAT)[0])
+    world.ask_news(PayInvoices((order[1],)))
+    world.wait(lambda: world.peer.network.held)
+    world.peer.add(1)
+    assert not goes_on(world, 500)
+    world.peer.release(fail=fail)
+    assert world.run(lambda: order[0] in world.ends, ms=SOON_MS)
+
+
+def test_the_peers_secret_enters_the_log_while_its_commitment_waits():
+    world = waiting()
+    assert goes_on(world, PACE_MS) and not goes_on(world)
+    assert world.channel.acked and len(world.channel.theirs) == 1
+
+
+def test_a_close_ends_the_wait():
+    world = waiting()
+    world.close()
+    assert world.run(lambda: world.peer.closes, ms=SOON_MS)
+
+
+def test_a_clock_that_was_set_back_makes_no_wait_longer():
+    world = waiting()
+    world.hosted().parts.shelves["bursts"].open[world.channel_id] += 86_400_000
+    assert goes_on(world, PACE_MS + 2_000)
+
+
+def any_invoice(receiver, state, part):
+    return (issued := receiver._invoices.find(part.htlc.payment_hash)) and issued.asked.lock
+
+
+FALSE_PAYMENTS = {
+    "too little money": ((147, MSAT - 1), {}, (receiving, "_is_whole", lambda parts: True)),
+    "too low a total": (
+        (147, MSAT - 1),
+        {"total_msat": MSAT - 1},
+        (receiving.Receiver, "_payable", any_invoice),
+    ),
+    "a wrong secret": ((147, MSAT), {"secret": b"s" * 32}, (receiving.Receiver, "_payable", any_invoice)),
+    "a bad expiry": ((20, MSAT), {}, (receiving, "blocks_needed", lambda group: 0)),
+}
+
+
+@pytest.mark.parametrize("has_rule", [True, False])
+@pytest.mark.parametrize("name", FALSE_PAYMENTS)
+def test_an_invoices_hash_alone_does_not_end_the_wait(monkeypatch, name, has_rule):
+    (blocks, msat), changes, removal = FALSE_PAYMENTS[name]
+    world = waiting()
+    if not has_rule:
+        monkeypatch.setattr(*removal)
+    world.peer.pay(world.invoice(MSAT).invoice, world.blocks.tip + blocks, msat, **changes)
+    assert goes_on(world) != has_rule
+
+
+@pytest.mark.parametrize("has_rule", [True, False])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_neither_a_reconnection_nor_a_restart_refills_the_burst(restarts, has_rule):
+    world = waiting()
+    if restarts:
+        world.snapshot(HOST)
+        world.restart(HOST)
+    world.cut()
+    if not has_rule:
+        world.hosted().parts.shelves["bursts"].open.clear()
+    assert goes_on(world, 10_000) != has_rule and world.peer.is_live
+
+
+@pytest.mark.parametrize("has_rule", [True, False])
+def test_a_payment_that_the_peer_never_completes_lets_only_a_few_commitments_through(monkeypatch, has_rule):
+    if not has_rule:
+        monkeypatch.setattr(probes, "MAX_PASSES", 1_000)
+    world = use_burst(Cluster().accept())
+    world.peer._on_CommitmentSigned = lambda signed: None
+    world.peer.pay(world.invoice(MSAT).invoice, world.blocks.tip + 147)
+    for _ in range(MAX_PASSES):
+        assert goes_on(world)
+        world.peer.add(1)
+    assert goes_on(world) != has_rule
