@@ -6,7 +6,27 @@ from worlds.nested import fresh
 
 from cluster.features.channels.protocol.orders import CatchUp
 from lightning.log.certificates import certificate_of, sign_ack
-from lightning.log.state import ISOLATION_RULES, MAX_ACCEPTED, MAX_AHEAD, MAX_ENTERED, MAX_INDEXES, MAX_PARTS, MAX_PAYMENTS, Accepted, Add, Fail, InvoiceLock, Part, Paying, Payment, Return, SetFee, Settle, Signers, State
+from lightning.log.state import (
+    ISOLATION_RULES,
+    MAX_ACCEPTED,
+    MAX_AHEAD,
+    MAX_ENTERED,
+    MAX_INDEXES,
+    MAX_PARTS,
+    MAX_PAYMENTS,
+    Accepted,
+    Add,
+    Fail,
+    InvoiceLock,
+    Part,
+    Paying,
+    Payment,
+    Return,
+    SetFee,
+    Settle,
+    Signers,
+    State,
+)
 from lightning.log.steps import Entry
 from lightning.terms import Htlc
 from lightning.values import MAX_CHANNELS, MAX_HTLCS

@@ -12,7 +12,7 @@ import msgspec
 
 from curve import tagged_hash
 
-MAX_LINES = 128
+MAX_LINES = 512
 
 _SETTINGS = b"settings"
 

@@ -10,7 +10,7 @@ from worlds.nested import fresh, number, scalar
 from lightning.bolt3 import shachain
 from lightning.book import BOOK_TAG, Purpose
 from lightning.keys import revealed_point
-from lightning.log import commitments, exchange, mutual, queries, sessions, signers
+from lightning.log import commitments, mutual, queries, sessions, signers, sizes
 from lightning.log.queries import INVALID_ONION_KEY, Resend
 from lightning.log.state import Add, Fail, SetFee
 from lightning.log.steps import FactKind, Revoked, Sign
@@ -144,7 +144,7 @@ def test_an_htlc_id_does_not_come_back(world):
 
 
 def test_the_wallet_has_a_limit_on_htlcs(world, monkeypatch):
-    monkeypatch.setattr(exchange, "MAX_WALLET_HTLCS", 1)
+    monkeypatch.setattr(sizes, "MAX_WALLET_HTLCS", 1)
     world.peer.add()
     world.receive()
     world.open(book=1).peer.add()

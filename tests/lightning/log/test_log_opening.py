@@ -12,7 +12,6 @@ from lightning.log.state import Add, SetFee, Stage, State
 from lightning.log.steps import Drop, Entry, FactKind, NamedSigners, Rename, Sign
 from lightning.log.tags import Tag
 from lightning.terms import Htlc
-from lightning.values import MAX_CHANNELS
 
 NO_POINT = b"\x02" + bytes(32)
 
@@ -81,9 +80,11 @@ def test_a_proposal_needs_verdicts_on_itself_and_a_signed_book():
     assert tag_of(world.apply, replace(step, proposal=forged, verdicts=world.verdicts(forged))) == BOOK_TAG
 
 
-def test_a_wallet_has_at_most_32_channels():
+@pytest.mark.parametrize(("rules", "most"), [(3, 32), (4, 128)])
+def test_the_rules_limit_the_number_of_channels(rules, most):
     world = proposed()
-    full = State(channels=world.state.channels * MAX_CHANNELS)
+    full = State(rules=rules, channels=world.state.channels * most)
+    opening.check_proposal(world.group, replace(full, channels=full.channels[1:]), world.proposal)
     assert tag_of(opening.check_proposal, world.group, full, world.proposal) == Tag.LOG_STEP
 
 

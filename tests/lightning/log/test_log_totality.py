@@ -7,10 +7,12 @@ import pytest
 from msgspec.structs import replace
 from worlds import paying_log
 from worlds.channel_log import World, tag_of
+from worlds.full_wallet import full_channel
 
-from lightning.log import exchange, sizes, validator
+from lightning.log import sizes, validator
 from lightning.log.state import (
     MAX_AHEAD,
+    MAX_ENTERED,
     MAX_FUNDING_INPUTS,
     MAX_INDEXES,
     MAX_PAYMENTS,
@@ -23,13 +25,12 @@ from lightning.log.state import (
     Payment,
     SetFee,
     Settle,
-    Signers,
     State,
 )
 from lightning.log.steps import Entry, FactKind, Open, Rename, Seen
 from lightning.log.tags import Tag
 from lightning.terms import Htlc
-from lightning.values import MAX_CHANNELS, MAX_HTLCS, Refusal, decode, encode
+from lightning.values import MAX_HTLCS, OLD_MAX_CHANNELS, Refusal, decode, encode
 
 NUMBERS = (0, 1, 2, 252, 354, 511, 512, 2**16 - 1, 2**32 - 1, 21 * 10**14, 21 * 10**17, 2**63 - 1)
 
@@ -125,7 +126,7 @@ def test_the_largest_state_stays_within_its_limit():
     """Otherwise peers could fill the state until no step, not even a fail or a close, is accepted."""
     world = World().open()
     channel, big = world.channel, 2**62
-    count = -(-exchange.MAX_WALLET_HTLCS // MAX_CHANNELS)
+    count = -(-sizes.MAX_WALLET_HTLCS // OLD_MAX_CHANNELS)
     htlcs = (Htlc(False, big, 10**18, bytes(32), 2**31, bytes(32)),) * count
     balances = replace(channel.ours[0].balances, ours_msat=10**18, theirs_msat=10**18, htlcs=htlcs)
     adds, fails = (*map(Add, htlcs), SetFee(2**31)), (Fail(big, 2**15),) * count
@@ -143,44 +144,15 @@ def test_the_largest_state_stays_within_its_limit():
         funding_inputs=((bytes(32), 2**31),) * MAX_FUNDING_INPUTS,
     )
     used = (MAX_INDEXES - 1,) * MAX_INDEXES, (bytes(32),) * 3 * MAX_INDEXES
-    state = State(big, 1, (largest,) * MAX_CHANNELS, *used)
+    state = State(big, 1, (largest,) * OLD_MAX_CHANNELS, *used)
     assert validator.apply_steps(world.group, state, ()) == state
     assert (
         tag_of(validator.apply_steps, world.group, replace(state, channels=state.channels * 2), ())
         == Tag.LOG_STEP
     )
-    listing = replace(world.certificate.acks[0], listed=(bytes(32),) * MAX_CHANNELS)
+    listing = replace(world.certificate.acks[0], listed=(bytes(32),) * OLD_MAX_CHANNELS)
     certificate = replace(world.certificate, acks=(listing,) * 7)
-    assert validator.MAX_STATE_BYTES + validator.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
-
-
-def full_channel(channel, count):
-    """Return a funded channel with `count` HTLCs in every place that one can be in, and the largest numbers."""
-    big = 2**62
-    htlcs = (Htlc(True, big, 10**18, bytes(32), 2**31, bytes(32)),) * count
-    balances = replace(channel.ours[0].balances, ours_msat=10**18, theirs_msat=10**18, htlcs=htlcs)
-    signers = Signers(tuple(range(7)), replace(channel.next_signers.exit_lock, number=big))
-    signatures = (bytes(64),) * count
-    ours = replace(
-        channel.ours[0], number=big, balances=balances, htlc_signatures=signatures, signers=signers
-    )
-    numbers = dict.fromkeys(("their_next_htlc_id", "our_next_htlc_id", "signed_at", "first_payable_id"), big)
-    return replace(
-        channel,
-        next_signers=signers,
-        ours=(ours,) * 2,
-        theirs=(replace(channel.theirs[0], number=big, balances=balances),) * 2,
-        their_next_point=bytes(33),
-        revoked_lock=signers.exit_lock,
-        their_secrets=((big, bytes(32)),) * 49,
-        signed=tuple(Add(htlc, bytes(32)) for htlc in htlcs),
-        acked=(Fail(big, 2**15),) * min(count, 1),
-        taken=(*(Settle(big, bytes(32)),) * count, SetFee(2**31)),
-        returned=(SetFee(2**31),),
-        took_last=True,
-        must_close=True,
-        **numbers,
-    )
+    assert sizes.MAX_STATE_BYTES + sizes.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
 
 
 def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():
@@ -198,11 +170,11 @@ def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():
         2,
         used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
         payments=(Paying(payment, True, (), 10**18, bytes(32)),) * MAX_PAYMENTS,
-        entered=(*((big, b""),) * MAX_AHEAD, (big, bytes(8 * sizes.MAX_ENTERED))),
+        entered=(*((big, b""),) * MAX_AHEAD, (big, bytes(8 * MAX_ENTERED))),
         accepted=(Accepted(InvoiceLock(bytes(32), 10**18, bytes(129)), (part,), bytes(32)),)
         * sizes.MAX_ACCEPTED_PARTS,
     )
-    assert len(encode(rest)) + 4_096 + sizes.MAX_CHARGED_BYTES <= validator.MAX_STATE_BYTES
+    assert len(encode(rest)) + 4_096 + sizes.MAX_CHARGED_BYTES <= sizes.MAX_STATE_BYTES
 
 
 def test_an_oversized_entry_is_refused():

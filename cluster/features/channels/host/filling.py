@@ -55,7 +55,8 @@ def fill(
     signable += [
         wallet.channels[key] for key in dict.fromkeys(it.channel for it in outgoing) if key not in due
     ]
-    for hosted in signable:
+    # If the entry cannot hold every `sign`, the channels that have waited longest get theirs.
+    for hosted in sorted(signable, key=lambda each: known_channel(entry.state, each.id).signed_at):
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
         for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds, rates.get(hosted.id)):
             payer.dropped(htlc, refusal)

@@ -109,7 +109,7 @@ class Receiver:
             else:
                 paying[accept] = parts
                 at_stake |= more
-        for accept, refusal in entry.add_each(list(paying)):
+        for accept, refusal in entry.add_each(sorted(paying, key=lambda each: paying[each][0].since_ms)):
             # Room comes back as soon as the HTLCs that are accepted now are settled.
             if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):
                 self._hold(paying[accept])

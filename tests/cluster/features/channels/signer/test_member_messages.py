@@ -12,6 +12,7 @@ from worlds.channel_members import HOST, OTHER, Nodes, World
 
 from cluster.features.channels.protocol import handover, hosts, orders
 from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Place, Refused
+from cluster.features.channels.protocol.pieces import AskPieces, notice_of
 from cluster.features.channels.signer import batches, following
 from cluster.features.channels.signer.handler import REPORT_EVERY_MS
 from cluster.features.channels.signer.member import NOT_THE_HOST
@@ -39,6 +40,8 @@ def every_order(world):
         orders.AskClaimNonces(claim, (0, 1)),
         orders.SignClaim(claim, close.nonces),
         orders.Publish(channel.id, b"\x02" * 90),
+        AskPieces(world.certificate.state_hash, head=True),
+        notice_of(world.certificate),
         orders.AskPreimage(bytes(32)),
         orders.ShowPreimage(bytes(32)),
         orders.ShowRevocation(RevocationProof(channel.id, bytes(32), world.book.proven(Purpose.SECRET, 0))),
@@ -72,7 +75,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 22
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 12 + [True] * 22
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
