@@ -35,16 +35,16 @@ def polling_watches(
     do: Do,
     looks: Sequence[Callable[[], None]],
 ) -> Callable[[], None]:
-    """Return a callback that calls `looks`, and tells the node of a VM clone and of new blocks."""
+    """Return a callback that tells the node of a VM clone and of new blocks, and calls `looks`."""
 
     def look() -> None:
-        for other in looks:
-            other()
         if watch.copied():
             do(node.copied)
         news = None if chain is None else chain.news()
         if news is not None:
             do(partial(node.receive_chain, news))
+        for other in looks:  # these come last, since a view of the channels must not be ahead of the coins
+            other()
 
     return look
 

@@ -140,7 +140,7 @@ class _NodeProcess:
         node.parts.add(FollowWhenAsked(node, party.datadir, stack, has_backend=bool(party.config.chain)))
         chain = _watch(party, node, stack)
         oracle_status = _oracle(party, keys, node, chain, stack, reports.oracle)
-        channels = MemberWatch(party, node, keys.transport().secret, self._do, stack)
+        channels = MemberWatch(party, node, keys.transport().secret, self._do, stack, chain)
         looks = (
             link_watch(node.roster, endpoints, reports.link),
             carrier_watch(party, node, keys, self._do, stack),

@@ -64,7 +64,7 @@ class ChainWatch:
         self._confirmed: Now | None = None
         self.confirmed: Now | None = None
         """When the backend last confirmed the report that `news` returned, or None during a first scan or a rescan."""
-        self._closing = threading.Event()
+        self._closing, self._wake, self._next_poll = threading.Event(), threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="chain", daemon=True)
         self._thread.start()
 
@@ -80,13 +80,21 @@ class ChainWatch:
         """The error from the last poll of the chain backend, or "" if that poll succeeded."""
         return self._fault
 
+    def catch_up(self) -> None:
+        """Poll now, and wait for the result, but no longer than the usual pause. Another thread calls this."""
+        polled = self._next_poll
+        self._wake.set()
+        polled.wait(_POLL_INTERVAL_S)
+
     def close(self) -> None:
         """Stop the thread. Safe to call twice."""
         self._closing.set()
+        self._wake.set()
         self._thread.join(2)
 
     def _run(self) -> None:
         while not self._closing.is_set():
+            polled, self._next_poll = self._next_poll, threading.Event()
             try:
                 self._poll()
                 self._fault = ""
@@ -101,7 +109,9 @@ class ChainWatch:
                     self._reported = self._fault
                     self._news.append(ChainReport("", fault=self._fault))
                 self._disconnect()
-            self._closing.wait(_POLL_INTERVAL_S)
+            polled.set()
+            self._wake.wait(_POLL_INTERVAL_S)
+            self._wake.clear()
         self._disconnect()
 
     def _disconnect(self) -> None:

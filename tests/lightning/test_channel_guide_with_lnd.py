@@ -108,9 +108,6 @@ def open_channel(reader, btcd, lnd):
     for blocks in (1, 6):
         eventually(lambda: not client._read(0.1) or btcd("getrawmempool"), lambda: client.screen)
         btcd.mine(blocks)
-    # Six blocks at once can open the channel before the members have found the funding's change.
-    tip = btcd("getblockcount")
-    eventually(lambda: all(reader.node(name).status().chain.height == tip for name in NAMES))
     assert client.end() == 0, client.screen
     stick = reader.devices.people["office"].home
     file = reader.runs("office", backup.replace("/media/usb", str(stick)), r"[\w-]+\.json")

@@ -63,7 +63,7 @@ def test_a_round_reserve_gets_a_warning_and_the_exact_shortfall(world, lnd):
     world._confirmed(lnd, opened.need()["funding_txid"])
     assert "another coin of 526sat" in opened.talk
     world.pay(lnd.invoice(40_000)).need()
-    world.until("the members see the change", lambda: "526sat more" in invoice().talk, 1)
+    assert "526sat more" in invoice().talk
     deposit(world, WALLET, 526)
     world.until("the members see the coin", lambda: invoice().code == 0, 1)
     assert lnd.pay(invoice().need()["invoice"])

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
-from worlds.waiting import eventually, polls
+from worlds.waiting import PATIENCE_S, eventually, polls
 
 from chain.source import Tip
 from cluster.io.walletdb.database import Utxo, WalletDb
@@ -188,3 +188,13 @@ def test_a_report_is_confirmed_only_once_collected_and_not_during_a_rescan(
     monkeypatch.setattr(chain_watch, "follow", lambda *_: Tip(1_000, bytes(32), 0))
     watching.chain.mine([])
     eventually(lambda: collected() is None)
+
+
+def test_another_thread_can_have_the_coins_read_at_once(
+    watching: Watching, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(chain_watch, "_POLL_INTERVAL_S", PATIENCE_S)
+    for which in (0, 1):
+        watching.spend(which)
+        watching.watch.catch_up()
+        assert watching.watch.news().height == watching.chain.follow().height

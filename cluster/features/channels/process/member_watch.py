@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from cluster.features.channels.process.member_sockets import MemberSockets
     from cluster.features.channels.process.watch import ChannelWatch
     from cluster.features.channels.signer.handler import ChannelHandler
+    from cluster.process.chain_watch import ChainWatch
     from cluster.signer.node.node import Node
 
 __all__ = ["MemberWatch"]
@@ -33,9 +34,10 @@ class MemberWatch:
         secret_key: bytes,
         do: Do,
         stack: ExitStack,
+        chain: ChainWatch | None = None,
     ) -> None:
         self._party, self._node, self._do, self._stack = party, node, do, stack
-        self._secret_key = secret_key
+        self._secret_key, self._chain = secret_key, chain
         self._channels: ChannelHandler | None = None
         self._watch: ChannelWatch | None = None
         self._shared: FellowChain | None = None
@@ -48,7 +50,10 @@ class MemberWatch:
 
     def pollables(self) -> Iterable[Pollable]:
         """Return the sockets to poll for reading."""
-        return () if self._sockets is None else self._sockets.links.pollables()
+        news = (
+            () if self._watch is None or CHANNELS in self._node.parts.failed else (self._watch.news.fileno(),)
+        )
+        return () if self._sockets is None else (*self._sockets.links.pollables(), *news)
 
     def receive(self) -> list[Arrived]:
         """Return the messages received from other members."""
@@ -92,6 +97,6 @@ class MemberWatch:
         stack.callback(self._sockets.links.close)
         self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)
         stack.callback(self._shared.close)
-        if party.config.chain:
-            self._watch = channel_watch.ChannelWatch(party.datadir, party.config)
+        if self._chain is not None:
+            self._watch = channel_watch.ChannelWatch(party.datadir, party.config, self._chain.catch_up)
             stack.callback(self._watch.close)

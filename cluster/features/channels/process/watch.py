@@ -6,9 +6,10 @@ The thread has its own connection to the node's chain backend. It takes the wall
 
 from __future__ import annotations
 
+import socket
 import threading
 import time
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
@@ -58,8 +59,15 @@ class _Followed:
 class ChannelWatch:
     """Runs a thread until `close` is called. The node's event loop calls `exchange` in each iteration."""
 
-    def __init__(self, datadir: DataDir, config: Config) -> None:
-        """Start the thread, which connects to the chain backends that `config` names."""
+    def __init__(
+        self, datadir: DataDir, config: Config, read_coins: Callable[[], None] = lambda: None
+    ) -> None:
+        """Start the thread, which connects to the backends of `config`. It calls `read_coins` for each new tip."""
+        self._read_coins, self._tip = read_coins, b""
+        self.news, self._teller = socket.socketpair()
+        """`news` becomes readable when `exchange` has a new view."""
+        self.news.setblocking(False)
+        self._teller.setblocking(False)
         self._datadir, self._config = datadir, config
         self._poll_s = REGTEST_POLL_S if config.network == "regtest" else POLL_S
         # Each of these mappings is written by one thread only, and replaced as a whole.
@@ -89,6 +97,8 @@ class ChannelWatch:
             self._work = work
             self._wake.set()
         has_news = False
+        with suppress(OSError):
+            self.news.recv(64)
         for wallet, claiming in members:
             if (seen := self._sights.get(wallet.wallet_id)) is not None:
                 claiming.see(*seen)
@@ -104,6 +114,8 @@ class ChannelWatch:
         self._closing.set()
         self._wake.set()
         self._thread.join(2)
+        self.news.close()
+        self._teller.close()
 
     def _run(self) -> None:
         while not self._closing.is_set():
@@ -137,20 +149,26 @@ class ChannelWatch:
         source = self._source = self._source or self._connect()
         began, has_more = system_clock(), False
         tip = source.follow()
+        if tip.hash != self._tip:  # else a channel could open before the change of its funding counts
+            self._tip = tip.hash
+            self._read_coins()
         for wallet_id, (public, work) in self._work.items():
             followed = self._follow(wallet_id, public)
             try:
                 has_more |= followed.scan.step(source, tip.height, work.watches, work.second_scripts)
-                self._sights = {
-                    **self._sights,
-                    wallet_id: (self._sight(source, tip, followed, work), began),
-                }
+                self._show(wallet_id, self._sight(source, tip, followed, work), began)
             finally:  # an exit must go out even if the backend cannot serve the scan
                 has_more |= _broadcast(source, tip, followed, work)
                 self._broadcasts = {**self._broadcasts, wallet_id: summarise(followed.offers)}
         offers = (offer for followed in self._followed.values() for offer in followed.offers.values())
         self.trouble = next((offer.outage for offer in offers if offer.outage), self._rate_failure)
         return has_more
+
+    def _show(self, wallet_id: bytes, sight: Sight, began: Now) -> None:
+        self._sights = {**self._sights, wallet_id: (sight, began)}
+        if sight is not self._given.get(wallet_id):
+            with suppress(OSError):  # the node has stopped, or has yet to read earlier news
+                self._teller.send(b"\0")
 
     def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
         if wallet_id not in self._followed:
