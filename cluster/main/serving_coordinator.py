@@ -25,7 +25,7 @@ from cluster.io.transport import BothLinks, CoordinatorEndpoint, Links, listenin
 from cluster.main.channel_history import host_work
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.committing import CommitPipeline
-from cluster.process.coordinator_watches import OpenPhones, notifying, reach_watch
+from cluster.process.coordinator_watches import OpenPhones, awaits_nobody, notifying, reach_watch
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
@@ -201,6 +201,8 @@ class _CoordinatorProcess:
             ),
             transcript=transcript_at(self._transcript, coordinator.me, stack),
         )
+        if oracles is None:
+            driver.is_at_rest = lambda: channels.is_at_rest and awaits_nobody(coordinator)
         return driver
 
 

@@ -59,6 +59,11 @@ def notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], N
     return look
 
 
+def awaits_nobody(coordinator: Coordinator) -> bool:
+    """Return True if `notifying` has nobody to notify, and no verdict to forward."""
+    return not any(coordinator.signing.jobs.open()) and not any(awaited(coordinator, system_clock()).values())
+
+
 def reach_watch(coordinator: Coordinator, report: Callable[[str, str], None]) -> Callable[[], None]:
     """Return a periodic callback that reports the name and the new state of each node that has come or gone."""
     reported, due_ms = dict.fromkeys(coordinator.roster.nodes, "unreachable"), 0

@@ -38,7 +38,7 @@ __all__ = [
 
 ENTROPY_BYTES = 32
 
-LONGEST_POLL_MS = 500
+LONGEST_POLL_MS, RESTING_POLL_MS = 500, 5_000
 """The maximum poll timeout, so that connections are checked regularly."""
 
 HELD_POLL_MS = 100
@@ -203,6 +203,9 @@ class Driver:
         self._started = False
         self._stopped = False
         self._signal = 0
+        self.is_at_rest: Callable[[], bool] = _no_work
+        """Returns True while `on_turn` has no timer shorter than `RESTING_POLL_MS`."""
+        self._rests = False
         self.oversize = 0
         """The number of outgoing messages dropped as too large. Each one indicates a bug."""
 
@@ -266,6 +269,8 @@ class Driver:
         records = [record for step in steps for record in step.store]
         if records:
             self._memory.append(records)
+            if self._rests:
+                self._rests, self._idle_in_ms = False, IDLE_AFTER_MS
         for step in steps:
             for outgoing in step.send:
                 self._send(outgoing)
@@ -304,12 +309,16 @@ class Driver:
         """Wait for a message or a timer. Return True if the control socket has a new or open connection."""
         links = tuple(self._links.pollables())
         control_fds = control.pollables() if control is not None else ()
+        if self._idle_in_ms is None:
+            rested, self._rests = self._rests, len(control_fds) <= 1 and self.is_at_rest()
+            self._idle_in_ms = IDLE_AFTER_MS if rested and not self._rests else None
         timeout_ms = self._poll_timeout_ms()
         if self._idle_in_ms is not None:
             timeout_ms = min(timeout_ms, self._idle_in_ms)
         ready = self._poller(wake.fileno(), links, control_fds).poll(timeout_ms)
         if ready:
-            self._idle_in_ms = IDLE_AFTER_MS
+            # At rest, input is a heartbeat or the like, which leaves no background work unless it is stored.
+            self._idle_in_ms = None if self._rests else IDLE_AFTER_MS
         elif self._idle_in_ms is not None:
             self._idle_in_ms = 0 if self._idle() else None
         if (wake.fileno(), select.POLLIN) in ready:
@@ -336,7 +345,11 @@ class Driver:
         return self._polled[0]
 
     def _poll_timeout_ms(self) -> int:
-        longest = HELD_POLL_MS if self._held else LONGEST_POLL_MS
+        return self.timeout_ms(RESTING_POLL_MS if self._rests else LONGEST_POLL_MS)
+
+    def timeout_ms(self, longest_ms: int) -> int:
+        """Return how long the loop may wait for input, up to `longest_ms`."""
+        longest = HELD_POLL_MS if self._held else longest_ms
         if self._wake_at_ms is None:
             return longest
         return max(0, min(longest, self._wake_at_ms - self._clock().monotonic_ms))

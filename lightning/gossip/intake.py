@@ -70,6 +70,11 @@ class Intake:
         self.private: list[tuple[int, ChannelUpdate]] = []
 
     @property
+    def is_at_rest(self) -> bool:
+        """True if neither `verify` nor `tick` has unfinished work."""
+        return not (self.has_queued or self._pulls() or self._unswept)
+
+    @property
     def has_queued(self) -> bool:
         """True if messages wait for `verify`."""
         return any(source.queue for source in self._sources.values())

@@ -76,6 +76,11 @@ class PaymentDriver:
         self.obstacle: ClusterError | None = None
         """Why no request can be made, if the host or its release is the reason."""
 
+    @property
+    def has_calls(self) -> bool:
+        """True while a message is repeated that a later `step` must end."""
+        return any(call.awaited for call in self._calls)
+
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, make the requests that are due, and send them. Return True if a record was added."""
         has_stored = False

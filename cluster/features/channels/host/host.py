@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TypeVar
 
+from cluster.features.channels.host import resting
 from cluster.features.channels.host.client_states import ClientStates
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.negotiation import decline
@@ -17,9 +18,9 @@ from cluster.features.channels.host.troubles import Trouble, Violation, unexpect
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
-from cluster.features.channels.protocol.payments import PaymentRequest
+from cluster.features.channels.protocol.payments import AskInvoices, PaymentRequest
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import Request
+from cluster.features.channels.protocol.requests import Query, Request
 from cluster.features.channels.protocol.revisions import encode_for
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
@@ -62,6 +63,8 @@ class Host:
         self._marks: list[object] = []
         """What the wallets needed of peers when the connections were last judged."""
         self._reported: set[str] = set()
+        self._ran_at_ms = self._rest_at_ms = 0
+        self._has_news, self.is_at_rest = True, False
 
     # For the coordinator.
 
@@ -83,6 +86,7 @@ class Host:
 
     def apply(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
+        self._has_news = True
         if (wallet := self.wallets.get(wallet_id)) is None:
             return
         if isinstance(record, ChannelHostRecord):
@@ -117,6 +121,7 @@ class Host:
         due_ms, self._due_ms = self._due_ms, 0
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)
+            self._has_news |= not isinstance(request.asks, Query)
             with self._contained():
                 if (status := self._states.answer(wallet.parts, wallet.answer, request, message)) is not None:
                     payload = encode_for(status, self._context.versions.revision(header.sender))
@@ -124,6 +129,7 @@ class Host:
                         turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
         elif header.kind is Kind.CHANNEL_PAYMENTS:
             asks = _read(message, PaymentRequest).asks
+            self._has_news |= not isinstance(asks, AskInvoices)
             with self._contained():
                 wallet.answer_payments(asks, message)
         elif header.sender in (members := wallet.parts.group.members):
@@ -131,7 +137,9 @@ class Host:
             with self._contained():
                 is_awaited = wallet.handover.take_replies(header.sender, header.session_id, replies.replies)
                 member = members.index(header.sender)
-                if not wallet.take_replies(member, header.session_id, replies) and not is_awaited:
+                self._has_news |= not resting.is_repeat(wallet, member, replies)
+                may_follow = wallet.take_replies(member, header.session_id, replies) or is_awaited
+                if not may_follow or self._skips_turn():
                     self._due_ms = due_ms
         elif wallet.parts.records.state.retiring is not None:
             wallet.handover.take_replies(header.sender, header.session_id, _read(message, Replies).replies)
@@ -159,8 +167,7 @@ class Host:
             with self._contained():
                 self._keep_connections()
             dues += self._context.take_alarms()
-            is_busy = any(wallet.is_busy for wallet in self.wallets.values())
-            self._due_ms = max(now_ms + 1, min([now_ms + (BUSY_POLL_MS if is_busy else IDLE_POLL_MS), *dues]))
+            self._due_ms = max(now_ms + 1, min([now_ms + self._pause_ms(now_ms), *dues]))
         return self._due_ms
 
     # For the process.
@@ -209,7 +216,7 @@ class Host:
     def handle(self, event: PeerEvent, turn: Turn) -> None:
         """Take note of an event. The end of the turn acts on it."""
         self._peers.handle(event, turn.now.monotonic_ms)
-        self._due_ms = 0
+        self._due_ms, self._has_news = 0, True
         if isinstance(event, Received) and isinstance(event.message, Pong):
             for wallet in self.wallets.values():
                 wallet.parts.log.wake()
@@ -229,6 +236,21 @@ class Host:
         return actions
 
     # Internals.
+
+    def _pause_ms(self, now_ms: int) -> int:
+        """Note the end of a turn, and return how soon the timers must be checked."""
+        is_busy = any(wallet.is_busy for wallet in self.wallets.values())
+        if is_busy or self._has_news:
+            self._rest_at_ms = now_ms + resting.REST_AFTER_MS
+        self._ran_at_ms, self._has_news, self.is_at_rest = now_ms, False, False
+        if now_ms >= self._rest_at_ms and self._context.is_settled:
+            with self._contained():
+                self.is_at_rest = resting.may_rest(self.wallets.values())
+        return BUSY_POLL_MS if is_busy else resting.LONGEST_REST_MS if self.is_at_rest else IDLE_POLL_MS
+
+    def _skips_turn(self) -> bool:
+        has_just_run = self._context.now_ms < self._ran_at_ms + resting.SHORTEST_REST_MS
+        return self.is_at_rest and has_just_run and not self._has_news
 
     def _key_beside(self, wallet_id: bytes) -> NodeKey | None:
         """Return the one node key of the wallets that this coordinator hosts besides this one, or None."""

@@ -88,6 +88,11 @@ class Members:
             self._recent = first_ms, {i: report for i, (report, _) in recent.items()}
         return self._recent[1]
 
+    def may_fall_asleep(self, within_ms: int) -> bool:
+        """Return True if a recent report expires within this time."""
+        oldest_ms = self._context.now_ms + within_ms - ASLEEP_AFTER_MS
+        return any(self._reports[member][1] < oldest_ms for member in self.reports())
+
     def awake(self) -> list[int]:
         """Return the members that report, and say that they can acknowledge entries."""
         return [member for member, report in self.reports().items() if not report.trouble]

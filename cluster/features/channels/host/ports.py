@@ -104,6 +104,9 @@ class Books(Protocol):
 class PeerSide(Protocol):
     """The host, as its process sees it."""
 
+    is_at_rest: bool
+    """True while nothing happens in any channel."""
+
     @property
     def node_key(self) -> NodeKey | None:
         """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""

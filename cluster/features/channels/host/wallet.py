@@ -117,6 +117,12 @@ class HostedWallet:
         others = self.inviter.called(), self._trials.peers(), dict(self.lost_peers)
         return self.visits.rounds, self.parts.records.notes_taken, self.parts.log.is_working, others
 
+    @property
+    def is_retrying(self) -> bool:
+        """True while a worker pauses after a failure."""
+        of_channels = (worker for workers in self._channels.values() for worker in workers.all)
+        return any(worker.trouble is not None for worker in (*self._workers(), *of_channels))
+
     def peers(self) -> dict[bytes, str]:
         """Return the peers with which there may be something to say, and the newest address of each, or ""."""
         addresses = self.inviter.called()

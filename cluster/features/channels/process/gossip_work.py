@@ -36,6 +36,11 @@ class GossipWork:
         self._allowance = Bucket(PER_SECOND, PER_SECOND, clock())
         self._saved_s = clock()
 
+    @property
+    def is_at_rest(self) -> bool:
+        """True if `work` has nothing to verify, fetch, prune or save."""
+        return self._intake.is_at_rest and not self.graph.changed
+
     def sift(
         self, events: Iterable[PeerEvent], partners: Collection[Connected], peers: Collection[bytes] = ()
     ) -> list[PeerEvent]:

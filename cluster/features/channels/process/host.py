@@ -74,6 +74,12 @@ class ChannelHost:
             self._links.carry_out(host.take_actions())
             self._links.want(host.wanted(), host.announced())
 
+    @property
+    def is_at_rest(self) -> bool:
+        """True if this is a host for which `deliver` can wait some seconds, unless input arrives."""
+        host, links, gossip = self._host(), self._links, self._gossip
+        return bool(host and host.is_at_rest and links and links.is_at_rest and gossip and gossip.is_at_rest)
+
     def pollables(self) -> list[int]:
         """Return the descriptors that become readable when a peer sends or calls."""
         return [] if self._links is None else self._links.pollables()

@@ -44,8 +44,8 @@ _numbers = count(1)
 class PeerLinks:
     """Turns sockets into the events of `cluster.features.channels.host.ports`, and the host's actions into bytes.
 
-    The event loop waits for `pollables`, and calls `events` at every turn and at least twice a second. `wake` must
-    cause such a turn, and is also called from other threads.
+    The event loop waits for `pollables`, and calls `events` at every turn, and twice a second unless `is_at_rest`.
+    `wake` must cause such a turn, and is also called from other threads.
     """
 
     def __init__(
@@ -64,6 +64,17 @@ class PeerLinks:
         self._open: dict[int, PeerSocket] = {}
         self._ending: dict[PeerSocket, float] = {}
         self._events: list[PeerEvent] = []
+
+    @property
+    def is_at_rest(self) -> bool:
+        """True if every wanted peer is connected, all is sent, and `pollables` leaves no socket out."""
+        now_s, links = self._clock(), self._open.values()
+        if self._ending or self._events or self._calls.refill(now_s) < 1:
+            return False
+        ready = {link.announced for link in links if link.may_read(now_s) and not link.session.outgoing} - {
+            None
+        }
+        return len(ready) == len(links) and all(wanted.keys() <= ready for wanted in self._wanted)
 
     def listen(self, address: str) -> None:
         """Accept peers at `ADDRESS:PORT` only, or with "" nowhere. Raise OSError if that address cannot be used."""

@@ -43,7 +43,8 @@ from lightning.log.validator import RULES
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
 
-REPORT_EVERY_MS = 5_000
+REPORT_EVERY_MS = 6_000
+"""A coordinator's greeting asks for a report every 5 s, so this timer only makes up for a lost one."""
 
 
 class ChannelHandler:

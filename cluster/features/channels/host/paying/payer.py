@@ -48,6 +48,9 @@ MAX_REQUEST_BYTES = 32 * 1024
 MAX_ANSWER_BYTES = 2 * 1024 * 1024
 """The most bytes of proofs for one message of a client. It gets the others when it asks again."""
 
+MAX_PINGED = 8
+"""With more channels, only the peers of a chosen route are pinged."""
+
 MAX_SHOWN, SHOW_EVERY_MS = 8, 1_000
 """How many proofs a member that missed entries gets at once, and how often."""
 
@@ -263,8 +266,16 @@ class Payer:
         self._may_admit = False
         if admitted := self._arrivals.admit():
             self._judging.review(admitted)
+            self._ping_ahead()
             self._wallet.log.wake()
         self._arrivals.find_late()
+
+    def _ping_ahead(self) -> None:
+        """Ping while the members judge, so that a payment and its HTLC can share an entry."""
+        channels = self._wallet.channels.values()
+        for hosted in channels if len(channels) <= MAX_PINGED else ():
+            if hosted.takes_htlcs:
+                hosted.ping_if_quiet()
 
     def _news(self, payments: Sequence[Pending]) -> list[PaymentNews]:
         """Return the news of open payments. While the log does not work, that is why they wait."""
