@@ -106,6 +106,11 @@ class SyncedWallet:
         If the backend fails, set `trouble` and keep what is stored.
         """
         self._read_used_addresses()
+        self.read_blocks()
+        self.follow_blocks()
+
+    def read_blocks(self) -> None:
+        """Do the part of `sync` that needs no lock: scan the new blocks for the addresses that are known."""
         try:
             if self.source is None:
                 self.source = self.connect()
@@ -118,6 +123,9 @@ class SyncedWallet:
         except ChainFault as fault:
             self.disconnect()
             self.trouble = self.explain(fault)
+
+    def follow_blocks(self) -> None:
+        """Do the rest of `sync`: update the swaps and the payments."""
         self._follow_swaps()
         restore_old_requests(self.ledger, self.known.wallet)
         refresh(self.ledger)

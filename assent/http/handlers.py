@@ -39,6 +39,7 @@ from assent._device.monitoring import Health, device_parties, health, metrics_te
 from assent.events import Progress
 from assent.http import bodies
 from assent.http.channels import ChannelReader
+from assent.http.commits import Commits
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
 from assent.http.openapi import openapi_document
@@ -60,7 +61,7 @@ _Input = TypeVar("_Input")
 _MOST_QUEUED, _MOST_SLOW = 1_000, 16
 _MOST_EXPORTS = 2
 _LINES_PER_CHUNK = 200
-_LOOK_FOR_EVENTS_S = 0.1
+_CHECK_CALLER_S = 1.0
 _REUSE_READINGS_S = 1.0
 """How long health and metrics are reused, which limits how often callers can make a signer answer."""
 
@@ -115,12 +116,13 @@ class Handlers:
         self._intake = Intake(self._writes, self._authority)
         self._invoices = InvoiceIntake(self._host, self._session)
         self._channels = ChannelReader(datadir, keys)
-        self._latest = Shared[str]()
+        self._latest, self._commits = Shared[str](), Commits(datadir)
         self._health, self._metrics = Shared[Health](_REUSE_READINGS_S), Shared[bytes](_REUSE_READINGS_S)
         self._document = b""
 
     def close(self) -> None:
         """Close the wallets and end the threads."""
+        self._commits.close()
         with_wallets = (self._writes, self._reads, self._coins, self._chain, self._host, *self._exports)
         for wallets in with_wallets:
             wallets.close()
@@ -250,12 +252,16 @@ class Handlers:
         query, until_s = call.given, time.monotonic() + call.given.wait
 
         async def latest_cursor() -> str:
-            await asyncio.sleep(_LOOK_FOR_EVENTS_S)
             return await self._reads.run(call.wallet, call.token, lambda w: EventLog(w.book).latest())
 
+        commit = self._commits.next()  # before the read, so that no commit falls between the two
         listed = await self._reads.run(call.wallet, call.token, lambda wallet: _events(wallet, query))
         while not listed.events and time.monotonic() < until_s and not call.has_left():
-            if await self._latest.get(call.wallet, latest_cursor) != listed.cursor:
+            await asyncio.wait([commit], timeout=min(_CHECK_CALLER_S, until_s - time.monotonic()))
+            if not commit.done():
+                continue
+            commit = self._commits.next()
+            if await self._latest.get((call.wallet, commit), latest_cursor) != listed.cursor:
                 await call.check_token()
                 listed = await self._reads.run(call.wallet, call.token, lambda w: _events(w, query))
         return Reply(listed)

@@ -33,6 +33,11 @@ class LogWatch:
         self.removal: AuthenticationError | None = None
         """The error that says that the client has been removed, once it knows that."""
 
+    @property
+    def is_current(self) -> bool:
+        """True if `changed_wallets` has read all records."""
+        return self._party is not None and log_stamp(self._datadir) == self._stamp
+
     def changed_wallets(self, *, all_of_them: bool = False) -> set[bytes]:
         """Return the wallets that are new or whose payments have changed; at first, or after an error, all."""
         party, self._party, stamp = self._party, None, log_stamp(self._datadir)

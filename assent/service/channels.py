@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import closing
 
 from assent._client.channels.capacity import CapacityWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.file_watch import FileWatch
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
@@ -32,8 +34,9 @@ from cluster.protocol.roster.roster import Roster
 __all__ = ["ChannelWorker", "drive_channels"]
 
 _BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
-"""The pause between rounds. What arrives meanwhile shares the next round's commits."""
+"""The shortest pause between rounds. What arrives meanwhile shares the next round's commits."""
 
+_GATHER_S = 0.01
 _LOOK_EVERY_S, _CHECK_EVERY_S = 1.0, 10.0
 _MOST_EXAMINED = 128
 
@@ -78,6 +81,14 @@ class ChannelWorker:
         self._capacity.step(has_changed=has_changed)
         return self._payments.is_busy
 
+    def rests_until(self) -> float:
+        """Return the monotonic time until which only a message, a new record or a commit can make a step due."""
+        channels = self._ledger.index.channels
+        is_open = bool(channels.requested()) or next(channels.waiting_tokens(), None) is not None
+        must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed
+        look_at = self._look_at if must_look else max(self._look_at, self._invoices.due_at)
+        return min(look_at, self._capacity.due_at, self._line.due_at)
+
     def _check(self, status: Status | None) -> None:
         """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""
         wallet = self._line.wallet
@@ -105,7 +116,8 @@ def drive_channels(
     roster: Callable[[], Roster | None],
 ) -> None:
     """Run a wallet's worker until config.yaml, the wallet database or `roster()` is replaced."""
-    with opened(datadir, "client") as party:
+    watch = FileWatch.of_log(datadir, datadir.config_file, datadir.coins_file(wallet_id))
+    with closing(watch), opened(datadir, "client") as party:
         client = ClientSession(progress, party, keys, wallets_of_client(party))
 
         def files() -> tuple[object, ...]:
@@ -119,4 +131,5 @@ def drive_channels(
             with news_line(client, wallet.known.wallet) as line:
                 worker = ChannelWorker(client, wallet, line)
                 while files() == before:
-                    time.sleep(_BUSY_PAUSE_S if worker.step() else _IDLE_PAUSE_S)
+                    pause_s = _BUSY_PAUSE_S if worker.step() else _IDLE_PAUSE_S
+                    watch.wait(pause_s, worker.rests_until(), line.connection.pollables, gather_s=_GATHER_S)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from threading import Thread
 
@@ -20,7 +19,6 @@ from cluster.protocol.keys.seed import Keys
 __all__ = ["start_completing"]
 
 _LONGEST_RETRY_S = 10.0
-_PAUSE_S = 0.25
 
 
 def start_completing(progress: Progress, datadir: DataDir, keys: Keys) -> None:
@@ -37,8 +35,7 @@ def _complete_all(progress: Progress, datadir: DataDir, keys: Keys) -> None:
         except Exception as error:
             retry.report(progress, ServiceTrouble.of("acknowledgements", error))
         retry.postpone()
-        while not retry.is_due:
-            time.sleep(_PAUSE_S)
+        retry.wait()
 
 
 def _try_once(progress: Progress, datadir: DataDir, keys: Keys) -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
+from contextlib import closing
 
+from assent._client.file_watch import FileWatch
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, service_file
 from assent._client.session import ClientSession
@@ -75,7 +76,8 @@ def _drive_until_outdated(
         progress(event)
         check_files()  # a long sync reports its progress, and must not go on with a backend that was replaced
 
-    with opened(datadir, "client") as party:
+    watch = FileWatch.of_log(datadir, datadir.config_file, datadir.coins_file(wallet_id))
+    with closing(watch), opened(datadir, "client") as party:
         if service_file(datadir).exists() and not party.store.snapshot.height:
             # Until its first snapshot, the whole log is verified each time that the lock is taken.
             write_snapshot(party.store, NEEDED["client"])
@@ -89,9 +91,11 @@ def _drive_until_outdated(
                 worker.step()  # this syncs it, which no everyday command does any more
                 late.report()
             while worker.has_work() or service_file(datadir).exists():
-                time.sleep(_BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S)
+                pause_s = _BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S
                 late.report()
                 tidy()
+                check_files()
+                watch.wait(pause_s, worker.rests_until(), gather_s=_BUSY_LOOK_EVERY_S)
                 check_files()
             tidy()  # `has_work` may have just found that a funding has expired
 

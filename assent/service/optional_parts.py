@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 
+from assent._client.file_watch import wake_log_watches
 from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.monitoring.service_status import StoppedPart
 from assent.events import Progress
@@ -53,6 +54,7 @@ class OptionalParts:
         settings = read_service_config(self._datadir)
         start_deliveries(self._progress, self._datadir, settings)
         self.settings = settings
+        wake_log_watches(self._datadir)
 
     def _listen(self) -> None:
         if (config := self.settings.http) is not None:

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
+from assent._client.file_watch import wake_log_watches
 from assent._client.records import wallets_of_client
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.signing import record_if_ended, submit
@@ -93,6 +94,8 @@ class OpenRequests:
 
     def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
         """Return the news of each request of a wallet that is being followed, or of `only` this one, by request id."""
+        if not self.is_connected:
+            return {}
         return self._call(lambda: {} if self._link is None else self._link.news(wallet_id, only))
 
     def forget(self, request_ids: Collection[bytes]) -> None:
@@ -121,6 +124,7 @@ class OpenRequests:
             self._disconnect()
         if self._link is None:
             self._link = _Link(self._progress, self._datadir, self._keys)
+            wake_log_watches(self._datadir)  # the main loop must now call `poll`
         return self._link
 
     @contextmanager

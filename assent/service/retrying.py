@@ -28,6 +28,15 @@ class Retry:
         """True if the step may be tried now."""
         return time.monotonic() >= self._due_at
 
+    @property
+    def due_at(self) -> float:
+        """The monotonic time from which the step may be tried."""
+        return self._due_at
+
+    def wait(self) -> None:
+        """Sleep until the step may be tried."""
+        time.sleep(max(0.0, self._due_at - time.monotonic()))
+
     def postpone(self) -> None:
         """Delay the next try twice as long as the last one."""
         self.tries += 1

@@ -9,6 +9,8 @@ from __future__ import annotations
 import fcntl
 import os
 import select
+import signal
+import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -16,6 +18,7 @@ from threading import Thread
 
 from msgspec.structs import replace
 
+from assent._client.file_watch import FileWatch, wake_log_watches
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
@@ -77,14 +80,20 @@ def serve(
         def answer(request: Request) -> Reply | Deferred:
             return wallets.status() if request.get("do") == "status" else devices.accept(request)
 
-        with closing(ControlServer(datadir.control_socket, answer)) as server, closing(parts):
+        with (
+            closing(ControlServer(datadir.control_socket, answer)) as server,
+            closing(parts),
+            closing(_Sleeper(datadir, server)) as sleeper,
+        ):
             on_ready()
             while not is_stopped():
                 parts.start()
                 wallets.start_workers()
                 requests.poll()
-                idle_ms = _CONNECTED_MS if requests.is_connected else _IDLE_MS
-                _wait(server, _ANSWERING_MS if devices.is_busy else idle_ms)
+                if devices.is_busy or requests.is_connected:
+                    sleeper.pause(_ANSWERING_MS if devices.is_busy else _CONNECTED_MS)
+                else:
+                    sleeper.rest(0.0 if parts.stopped else wallets.rests_until())
                 devices.deliver()
                 server.service()
 
@@ -105,11 +114,41 @@ def _only_service(datadir: DataDir) -> Iterator[None]:
         yield
 
 
-def _wait(server: ControlServer, timeout_ms: int) -> None:
-    poll = select.poll()
-    for descriptor, flags in server.pollables():
-        poll.register(descriptor, flags)
-    poll.poll(timeout_ms)
+class _Sleeper:
+    """Waits in the main thread. The control socket or a signal ends any wait."""
+
+    def __init__(self, datadir: DataDir, server: ControlServer) -> None:
+        self._server, self._log = server, FileWatch.of_log(datadir)
+        self._signals, self._writer = socket.socketpair()
+        self._writer.setblocking(False)
+        self._earlier = signal.set_wakeup_fd(self._writer.fileno(), warn_on_full_buffer=False)
+
+    def pause(self, timeout_ms: float, *more: int) -> list[int]:
+        """Wait, also for `more` descriptors, and return those that are ready."""
+        poll = select.poll()
+        for descriptor, flags in self._server.pollables():
+            poll.register(descriptor, flags)
+        for descriptor in (self._signals.fileno(), *more):
+            poll.register(descriptor, select.POLLIN)
+        ready = [descriptor for descriptor, _ in poll.poll(timeout_ms)]
+        if self._signals.fileno() in ready:
+            self._signals.recv(64)
+        return ready
+
+    def rest(self, until_s: float) -> None:
+        """Wait for a new record, or until the monotonic time `until_s`."""
+        left_ms, log = 1000 * (until_s - time.monotonic()), self._log.descriptor
+        has_caller = len(self._server.pollables()) > 1  # its connection has deadlines
+        if log is None or has_caller or left_ms <= _IDLE_MS:
+            self.pause(_IDLE_MS)
+        elif self.pause(left_ms, log) == [log]:
+            self.pause(_IDLE_MS / 2)  # the writer still holds the lock, and more records often follow
+        self._log.reset()
+
+    def close(self) -> None:
+        signal.set_wakeup_fd(self._earlier)
+        for part in (self._log, self._signals, self._writer):
+            part.close()
 
 
 class _Wallets:
@@ -126,31 +165,34 @@ class _Wallets:
         self._parts = parts
         self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
         self._log, self._retry = LogWatch(datadir), Retry(_LONGEST_RETRY_S)
-        self._threads: dict[bytes, Thread] = {}
+        self._working: set[bytes] = set()
+        """The wallets that have a thread. Each thread removes its own."""
         self._with_channels: set[bytes] = set()
         self._changed: set[bytes] = set()
         self._look_at_all_at = self._read_at = 0.0
         self.board = StatusBoard(progress)
 
     def status(self) -> ServiceStatus:
-        status = self.board.status(self._threads, has_coordinator=self._requests.has_coordinator)
+        status = self.board.status(self._working.copy(), has_coordinator=self._requests.has_coordinator)
         return replace(status, stopped=self._parts.stopped)
 
     def roster(self) -> Roster | None:
         return self._log.roster
 
+    def rests_until(self) -> float:
+        return self._look_at_all_at if self._log.is_current else 0.0
+
     def start_workers(self) -> None:
         # While every wallet has a thread, the log can only tell of a new wallet.
-        is_urgent = not self._log.wallet_ids <= self._threads.keys()
+        is_urgent = not self._log.wallet_ids <= self._working
         if self._retry.is_due and (is_urgent or time.monotonic() >= self._read_at):
             self._read_at = time.monotonic() + _READ_EVERY_S
             self._follow_log()
         # A thread that is alive may be about to end without having seen the change, so the wallet stays listed.
-        self._threads = {wallet: thread for wallet, thread in self._threads.items() if thread.is_alive()}
-        for wallet_id in self._changed - self._threads.keys():
+        for wallet_id in self._changed - self._working:
             self._changed.remove(wallet_id)
-            self._threads[wallet_id] = Thread(target=self._work, args=(wallet_id,), daemon=True)
-            self._threads[wallet_id].start()
+            self._working.add(wallet_id)
+            Thread(target=self._work, args=(wallet_id,), daemon=True).start()
         for wallet_id in self._log.channel_wallet_ids - self._with_channels:
             self._with_channels.add(wallet_id)
             Thread(target=self._work_on_channels, args=(wallet_id,), daemon=True).start()
@@ -162,6 +204,7 @@ class _Wallets:
             raise self._log.removal
         if before is not None and self._log.roster is not before:
             self._requests.reconnect()
+            wake_log_watches(self._datadir)
 
     def _read_log(self) -> None:
         all_of_them = time.monotonic() >= self._look_at_all_at
@@ -188,10 +231,16 @@ class _Wallets:
                 retry.report(
                     self._progress, ServiceTrouble.of(f"channels of wallet {wallet_id.hex()[:16]}", error)
                 )
-            while not retry.is_due:
-                time.sleep(_IDLE_MS / 1000)
+            retry.wait()
 
     def _work(self, wallet_id: bytes) -> None:
+        try:
+            self._drive(wallet_id)
+        finally:
+            self._working.remove(wallet_id)
+            wake_log_watches(self._datadir)
+
+    def _drive(self, wallet_id: bytes) -> None:
         retry = Retry(_LONGEST_RETRY_S)
         while True:
             try:
@@ -209,5 +258,4 @@ class _Wallets:
                 self.board.note_failure(wallet_id)
                 retry.postpone()
                 retry.report(self._progress, ServiceTrouble.of(f"wallet {wallet_id.hex()[:16]}", error))
-            while not retry.is_due:
-                time.sleep(_IDLE_MS / 1000)
+            retry.wait()

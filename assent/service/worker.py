@@ -82,6 +82,7 @@ class WalletWorker:
         self._due_ids: set[bytes] = set()
         self._unusual: object = None
         self._stamp = b""
+        self._synced: object = None
         self._load()
 
     def has_work(self) -> bool:
@@ -116,6 +117,14 @@ class WalletWorker:
         if has_stepped:
             self._stamp = b""  # load again before the next round, together with what arrives until then
         return has_drafted or has_stepped
+
+    def rests_until(self) -> float:
+        """Return the monotonic time until which only a new record or a commit can make a step due."""
+        return max(self._sync_at, self._reconnect.due_at) if self._is_at_rest() else 0.0
+
+    def _is_at_rest(self) -> bool:
+        has_open = any(self._state.holders()) or self._wallet.ledger.index.queue.has_unfinished()
+        return bool(self._stamp) and not has_open
 
     def _load(self) -> None:
         """Read the payments, close the requests of stopped ones, and report each new status."""
@@ -173,7 +182,7 @@ class WalletWorker:
     def _sync(self) -> None:
         wallet, before = self._wallet, self._wallet.backend_and_tip
         with wallet.ledger.limited_to(Extent.NONE):  # `_load` reads the payments
-            wallet.sync()
+            has_news = self._sync_wallet()
         wallet.progress(ChainChecked(wallet.ledger.wallet_id, freshness(wallet).tip_time))
         if wallet.source is None:
             self._reconnect.postpone()
@@ -185,8 +194,28 @@ class WalletWorker:
             self._reconnect = Retry(_LONGEST_RECONNECT_S)
             if wallet.backend_and_tip != before:
                 self._on_new_tip(is_reconnected=not before)
-            self._record_refunds()
-        self._load()
+            if has_news:
+                self._record_refunds()
+        if has_news:
+            self._load()
+
+    def _sync_wallet(self) -> bool:
+        """Sync, and return False if nothing can have changed. That case does without the client's lock."""
+        wallet, before, self._synced = self._wallet, self._synced, None
+        inputs = self._inputs()
+        is_quiet = inputs == before and self._is_at_rest() and time.monotonic() < self._load_all_at
+        if is_quiet and not has_unfinished_swaps(wallet.book, wallet.swaps):
+            wallet.read_blocks()
+            if has_news := self._inputs() != inputs:
+                wallet.follow_blocks()
+        else:
+            wallet.sync()
+            has_news = True
+        self._synced = inputs
+        return has_news
+
+    def _inputs(self) -> object:
+        return log_stamp(self._datadir), self._wallet.book.version(), self._wallet.backend_and_tip
 
     def _record_refunds(self) -> None:
         try:

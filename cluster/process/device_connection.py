@@ -18,9 +18,9 @@ from cluster.devices.person import Person
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.transport import NodeEndpoint, NodeLinks
+from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
-from cluster.process.driver import Driver, Machine, Memory, system_clock
+from cluster.process.driver import LONGEST_POLL_MS, Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.clock_skew import ClockSkew
@@ -46,6 +46,8 @@ CONNECT_S = 15.0
 
 _UPGRADED_S = 1.0
 """How long a wait gives coordinators that are too old to greet again, as they do once they are upgraded."""
+
+_RESTING_MS = 60_000
 
 LOCK_HOLD_S = 1.0
 """How long a client command holds the data directory's lock while it waits. Most signatures take less."""
@@ -148,6 +150,16 @@ class _Connection:
         """Handle the messages that have arrived and resend what is due, without waiting. Then release the lock."""
         self._driver.run_once()
         self._release_lock()
+
+    def pollables(self) -> list[Pollable]:
+        """Return the sockets that become readable when `poll` has work."""
+        return [socket for endpoint in self._endpoints.values() for socket in endpoint.pollables()]
+
+    @property
+    def due_at(self) -> float:
+        """The monotonic time at which `poll` has work even if nothing arrives."""
+        is_whole = all(endpoint.connected() for endpoint in self._endpoints.values())
+        return time.monotonic() + self._driver.timeout_ms(_RESTING_MS if is_whole else LONGEST_POLL_MS) / 1000
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
         """Run the event loop until `until()` is true or the timeout expires, and return `until()`.

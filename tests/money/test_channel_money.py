@@ -526,6 +526,12 @@ def test_the_service_learns_of_an_invoice_that_was_paid_while_it_was_off(purse, 
     assert [event.invoice.key for event in events(purse)] == ["a"]
 
 
+def test_an_idle_service_sleeps_between_its_questions(purse, cluster):
+    end_ms = cluster.now.monotonic_ms + 25_000
+    purse.serve(lambda wallet: cluster.now.monotonic_ms > end_ms)
+    assert purse.rounds < 25
+
+
 def old_payments(wallet, count):
     """Store copies of the wallet's only payment and its invoice, under other ids."""
     party = wallet.ledger.party

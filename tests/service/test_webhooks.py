@@ -346,3 +346,13 @@ def test_the_proxy_of_config_yaml_is_used_and_that_of_the_environment_is_not(
         service.run()
         file.write_text(config)
     assert (service.delivered(), socks.asked, from_environment.requests) == ([0, 0], ["shop.example:80"], [])
+
+
+def test_a_destination_sleeps_only_once_its_position_is_stored(service: Service) -> None:
+    [destination] = service.running
+    for _ in range(2):
+        service.happen()
+        service.run(0.25, 0.25)
+    assert service.delivered() == [0, 1] and not destination.is_at_rest
+    service.run()
+    assert destination.is_at_rest and not service.backlog()

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from e2e.tour import REPOSITORY
@@ -21,6 +22,7 @@ from worlds.spends import RESCUE
 from assent.cli.commands import run
 from chain.source import NoEvidence
 from cluster.errors import StateError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.protocol.wallets.charter import LeafPlan
@@ -297,3 +299,23 @@ def test_a_node_that_keeps_the_service_waiting_is_not_asked_in_every_round(
     with pocket.serving():
         pocket.serve(5)
     assert asked_at == [1.0]
+
+
+def test_an_idle_worker_takes_no_lock_until_a_block_comes(make: MakePocket) -> None:
+    pocket = make(ASKING)
+
+    def locks_in(rounds: int) -> int:
+        with mock.patch.object(DataDir, "lock", autospec=True, side_effect=DataDir.lock) as lock:
+            for _ in range(rounds):
+                pocket.worker.step()
+                rest_s = pocket.worker.rests_until() - time.monotonic()
+                assert rest_s > 1
+                time.sleep(rest_s + 0.001)
+        return lock.call_count
+
+    with pocket.serving():
+        assert locks_in(3) and not locks_in(5)
+        pocket.node.confirm()
+        assert locks_in(1)
+        pay(pocket, 10_000)
+        assert pocket.worker.has_work() and not pocket.worker.rests_until()

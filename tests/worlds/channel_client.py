@@ -27,6 +27,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
+from assent._client.stamps import log_stamp
 from assent._client.state import KnownWallet, open_wallet
 from assent.cli.commands import run
 from assent.events import ignore
@@ -160,6 +161,7 @@ class Purse:
         patch.setattr(time, "time_ns", lambda: cluster.now.wall_ms * 10**6)
         patch.setattr(time, "monotonic", lambda: cluster.now.monotonic_ms / 1000)
         patch.setattr(time, "monotonic_ns", lambda: cluster.now.monotonic_ms * 10**6)
+        patch.setattr("assent._client.file_watch._open_inotify", lambda libc: -1)
         patch.setattr(time, "sleep", lambda seconds: cluster.run(ms=math.ceil(1000 * seconds)))
 
     def __call__(self, *words, fails=0):
@@ -199,11 +201,15 @@ class Purse:
             return accept(wallet, authority, [Submission(order, token) for order in orders], CHANNEL_INTAKE)
 
     def serve(self, until, ms=30_000):
-        """Run the wallet service's worker until `until(wallet)` is true."""
+        """Run the wallet service's worker until `until(wallet)` is true. It steps only when its thread would wake."""
         end_ms = self.cluster.now.monotonic_ms + ms
         with self.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
             worker = ChannelWorker(client, wallet, line)
+            inbox, files, until_s, self.rounds = self.cluster.inboxes[-1], None, 0.0, 0
             while not until(wallet):
                 assert self.cluster.now.monotonic_ms < end_ms
                 self.cluster.run(ms=30)
-                worker.step()
+                before, files = files, (log_stamp(self.datadir), wallet.book.version())
+                if inbox or files != before or time.monotonic() >= until_s:
+                    worker.step()
+                    until_s, self.rounds = worker.rests_until(), self.rounds + 1

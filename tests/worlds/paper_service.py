@@ -92,6 +92,7 @@ class ServedPocket(Pocket):
         patch.setattr(time, "monotonic", lambda: world.now.monotonic_ms / 1000)
         patch.setattr(time, "monotonic_ns", lambda: world.now.monotonic_ms * 1_000_000)
         patch.setattr(time, "clock_gettime_ns", lambda _: time.monotonic_ns())
+        patch.setattr("assent._client.file_watch._open_inotify", lambda libc: -1)
         patch.setattr(time, "sleep", lambda seconds: world.advance(round(seconds * 1000)))
 
     @contextmanager

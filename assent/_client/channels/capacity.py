@@ -50,7 +50,8 @@ class CapacityWatch:
         self._wallet, self._line, self._on_status = wallet, line, on_status
         self._answered_at = time.monotonic()
         self._call: HostCall | None = None
-        self._ask_at = 0.0
+        self.due_at = 0.0
+        """The monotonic time of the next question."""
         self._reader, self._awaits_pieces = StatusReader(), False
 
     def step(self, *, has_changed: bool) -> None:
@@ -61,14 +62,14 @@ class CapacityWatch:
             with suppress(ClusterError):
                 self._take(payload, now_s)
         if has_changed and not (self._call and self._awaits_pieces):
-            self._ask_at = min(self._ask_at, now_s + _BUSY_EVERY_S)
-        if now_s >= self._ask_at:
+            self.due_at = min(self.due_at, now_s + _BUSY_EVERY_S)
+        if now_s >= self.due_at:
             if self._call is not None:
                 self._call.end()
             if now_s - self._answered_at >= 2 * _IDLE_EVERY_S:
                 self._on_status(None)
             self._ask(Request(Query()))
-            self._ask_at = now_s + _IDLE_EVERY_S
+            self.due_at = now_s + _IDLE_EVERY_S
 
     def _take(self, payload: bytes, now_s: float) -> None:
         read = self._reader.add if self._awaits_pieces else self._reader.begin

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from contextlib import suppress
@@ -62,9 +63,14 @@ class HostSearch:
 
     def __init__(self) -> None:
         self._call: HostCall | None = None
-        self._ask_at = 0.0
+        self._ask_at, self._is_needed = 0.0, True
         self._read: set[bytes] = set()
         self._found: dict[HostChange, Appointment] = {}
+
+    @property
+    def due_at(self) -> float:
+        """The monotonic time of the next question, as of the last `step`."""
+        return self._ask_at if self._is_needed else math.inf
 
     def host(self, connection: ClientConnection, wallet: Wallet) -> CoordinatorEntry:
         """Return the newest known host. Wait only if that has left the roster, and raise PeerError for no other."""
@@ -80,7 +86,8 @@ class HostSearch:
         while self._found:
             note_appointment(connection, wallet, self._found.popitem()[1])
         keys = tuple(entry.identity for entry in connection.client.roster.coordinators)
-        if time.monotonic() < self._ask_at or (len(keys) == 1 and known_host(connection, wallet)):
+        self._is_needed = len(keys) != 1 or not known_host(connection, wallet)
+        if time.monotonic() < self.due_at:
             return
         if self._call is not None:
             self._call.end()

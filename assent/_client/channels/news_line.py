@@ -53,6 +53,12 @@ class NewsLine:
         return self.latest if time.monotonic() - self._heard_at < _FRESH_S else None
 
     @property
+    def due_at(self) -> float:
+        """The monotonic time at which the line needs a turn even if nothing arrives."""
+        has_unread = bool(self.inbox.payloads) or self.inbox.has_verdicts
+        return 0.0 if has_unread else min(self._search.due_at, self.connection.due_at)
+
+    @property
     def has_release_14(self) -> bool:
         """True if the host has greeted with that release or a later one."""
         return self.host.identity in self.connection.client.payees.carriers

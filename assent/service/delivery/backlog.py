@@ -37,6 +37,12 @@ class Backlog:
         self._read = self._done
         self.events: deque[WalletEvent] = deque()
 
+    @property
+    def is_done(self) -> bool:
+        """True if the log has no event left to send, and the position is stored."""
+        is_saved = self._saved == Position(self._read, self.failing_since_ms)
+        return is_saved and not self.events and self._log.latest() == self._read
+
     def read(self) -> None:
         """Add new events from the log, until there are `READ_AHEAD` or no more."""
         while len(self.events) < READ_AHEAD and (page := self._next_page()):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from threading import Lock, Thread
 
 from assent._client.deliveries.store import DeliveryStore, forget_other_subscriptions
 from assent._client.deliveries.subscriptions import Entry, Subscription, subscribe
+from assent._client.file_watch import FileWatch
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, WebhookConfig
 from assent._client.stamps import file_id
@@ -63,16 +65,14 @@ class _WalletList:
     """The client's wallets by name, for any thread. `get` reads the record log only when a database appears."""
 
     def __init__(self, datadir: DataDir) -> None:
-        self._datadir, self._lock, self._list_at = datadir, Lock(), 0.0
+        self._datadir, self._lock = datadir, Lock()
         self._files: set[Path] | None = None
         self._wallets: dict[str, Wallet] = {}
         self._moved, self._moved_until = set[bytes](), 0.0
 
     def get(self) -> dict[str, Wallet]:
         with self._lock:
-            if time.monotonic() >= self._list_at:
-                self._read()
-                self._list_at = time.monotonic() + _LIST_EVERY_S
+            self._read()
             return self._wallets
 
     def is_moved(self, wallet: Wallet) -> bool:
@@ -117,16 +117,20 @@ class Destination:
         self._open: dict[str, _OpenWallet] = {}
         self._retries: dict[str, Retry] = {}
         self._unchecked = set(entry.only.wallets)
+        self.is_at_rest = False
+        """True if after the last `step` only a commit to a wallet database can bring work."""
 
     def run(self) -> None:
         """Deliver events until the process exits."""
+        watch = FileWatch.of_databases(self._shared.datadir)
         while True:
             if not self.step():
-                time.sleep(_LOOK_EVERY_S)
+                watch.wait(_LOOK_EVERY_S, math.inf if self.is_at_rest else 0.0)
 
     def step(self) -> bool:
         """Give each wallet a turn, and return True if more can be sent at once. Errors are reported, not raised."""
         wallets, has_more = self._wallets(), False
+        self.is_at_rest = True
         for name, wallet in wallets.items():
             since_ms = self._subscription.since_ms(name)
             if since_ms is None or (name in self._retries and not self._retries[name].is_due):
@@ -137,6 +141,7 @@ class Destination:
             except Exception as error:
                 self._close(name)  # the next turn starts from what is stored
                 self._postpone(name, error)
+        self.is_at_rest &= not self._retries
         return has_more
 
     def close(self) -> None:
@@ -170,7 +175,10 @@ class Destination:
             return False
         if name not in self._open:
             self._open[name] = self._opened(wallet, current, since_ms)
-        return self._open[name].sender.step()
+        sender = self._open[name].sender
+        has_more = sender.step()
+        self.is_at_rest &= sender.is_at_rest
+        return has_more
 
     def _opened(self, wallet: Wallet, current: int, since_ms: int) -> _OpenWallet:
         with ExitStack() as on_error:

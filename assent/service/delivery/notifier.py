@@ -70,6 +70,11 @@ class Notifier:
         self._tries: Counter[str] = Counter()
         self._batch_news: deque[tuple[str | None, ...]] = deque(maxlen=_RECENT_BATCH_NEWS)
 
+    @property
+    def is_at_rest(self) -> bool:
+        """True if only a new event can give `step` work."""
+        return self._backlog.is_done
+
     def step(self) -> bool:
         """Send the next notification that is due, requests first. Return True if one was sent."""
         if time.monotonic() < self._resume_at:

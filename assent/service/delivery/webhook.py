@@ -52,6 +52,11 @@ class WebhookSender:
         self._backlog = Backlog(store, lambda event: not types or event.type in types, warn)
         self._failures, self._resume_at = 0, 0.0
 
+    @property
+    def is_at_rest(self) -> bool:
+        """True if only a new event can give `step` work."""
+        return self._backlog.is_done and self._store.next_due(2**62) is None
+
     def step(self) -> bool:
         """Send what is due, for about a second. Return True if more can be sent at once."""
         if time.monotonic() < self._resume_at:

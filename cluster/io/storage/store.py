@@ -177,7 +177,8 @@ class Store:
         try:
             witnessed = witness.read() if version >= SCHEMA_VERSION else Head()
             verification = verified(path, connection, witnessed, known or Head())
-            witness.write(verification.head)
+            if verification.head != witnessed or not witnessed.height:  # a write wakes the wallet service
+                witness.write(verification.head)
         except BaseException as error:
             witness.close()
             connection.close()

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -87,6 +88,7 @@ class SqliteFile:
             yield self._db
             return
         try:
+            changes = self._db.total_changes
             self._db.execute("BEGIN IMMEDIATE")
             try:
                 self._is_writing = True
@@ -97,3 +99,6 @@ class SqliteFile:
                 self._db.rollback()
         except (sqlite3.Error, UnicodeEncodeError) as error:
             raise StateError(f"{self.file}: writing failed ({error})") from None
+        if self._db.total_changes != changes:
+            with suppress(OSError):  # this wakes the wallet service; SQLite's own writes precede the commit
+                os.utime(self.file)

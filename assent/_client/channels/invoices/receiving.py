@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -94,6 +95,11 @@ class InvoiceWatch:
         self._after, self._ask_at = 0, 0.0
         self._call: HostCall | None = None
         self._correcting: list[HostCall] = []
+
+    @property
+    def due_at(self) -> float:
+        """The monotonic time of the next question. There is none without an unpaid invoice."""
+        return self._ask_at if self._call or self._ledger.index.invoices.watched(0, 1) else math.inf
 
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, and ask the next question if it is due. Return True if a record was added."""
