@@ -169,7 +169,7 @@ simulate-channels: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m tests.lightning.simulation "$(SEEDS)" --processes "$(PROCESSES)" $(if $(WITHOUT),--without "$(WITHOUT)")
 
 bench: $(READY)
-	@PYTHONPATH=.:tests $(PY) -m bench
+	@PYTHONPATH=.:tests $(PY) -m bench $(PARTS)
 
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --only-binary :all: \
 	--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock"

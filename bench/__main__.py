@@ -53,14 +53,13 @@ def tables_of(part: str) -> Callable[[], Iterator[Table]]:
         raise ValueError(f"no such part: {name} (there are {', '.join(PARTS)})")
     if not chosen:
         return lambda: importlib.import_module(f"bench.{name}").tables()
-    if name != "speed":
-        raise ValueError(f"the rows of {name} cannot be chosen; only those of speed can")
-    from bench import speed
-
+    if name not in ("speed", "channels"):
+        raise ValueError(f"the rows of {name} cannot be chosen; only those of speed and channels can")
+    module = importlib.import_module(f"bench.{name}")
     rows = chosen.split(",")
-    if unknown := [row for row in rows if row not in speed.ROWS]:
-        raise ValueError(f"no such row: {unknown[0]} (there are {', '.join(speed.ROWS)})")
-    return lambda: speed.tables(rows)
+    if unknown := [row for row in rows if row not in module.ROWS]:
+        raise ValueError(f"no such row: {unknown[0]} (there are {', '.join(module.ROWS)})")
+    return lambda: module.tables(rows)
 
 
 def main() -> int:
@@ -70,7 +69,8 @@ def main() -> int:
         "parts",
         nargs="*",
         metavar="PART",
-        help=f"any of {', '.join(PARTS)}; all if none is named. speed:ROW,ROW measures only those rows",
+        help=f"any of {', '.join(PARTS)}; all if none is named. "
+        "speed:ROW,ROW or channels:ROW,ROW measures only those rows",
     )
     parser.add_argument(
         "--json",

@@ -1,6 +1,7 @@
-"""Payments through a channel between a 3-of-4 and lnd: their rate and our CPU time, beside lnd paying lnd.
+"""Payments through a channel between a 3-of-4 and lnd, beside lnd paying lnd, and idling, beside release 13.
 
-`ASSENT_BENCH_BATCH` sets the number of payments in each direction's batch.
+`python -m bench channels:ROW,ROW` measures only some of `ROWS`. `ASSENT_BENCH_TURNS` sets the number of turns, and
+`ASSENT_BENCH_BATCH` the payments in a batch; their product can be 3,000. See also `metering.profiled`.
 """
 
 from __future__ import annotations
@@ -8,12 +9,12 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
+from pathlib import Path
 from statistics import median
 
-from nacl.signing import SigningKey
 from worlds.lnd import confirm
 
 from bench.channel_load import (
@@ -22,154 +23,184 @@ from bench.channel_load import (
     PAYMENT_SATS,
     KeptLnd,
     Load,
+    Shop,
     file_system,
     loaded,
     skipped,
+    wallet_beside,
 )
-from bench.measure import interleaved
-from bench.service import cpu_ms
+from bench.metering import Pids, cost_of, profiled
+from bench.release import ROOT
 from bench.table import Cell, Table
 
-BATCH, SINGLES = int(os.environ.get("ASSENT_BENCH_BATCH", "450")), 10
-AIM_PER_S, AIM_MS = 50, 120
-IDLE_S, AFTER_SINGLE_S = 4.0, 1.3
-"""A single payment is over a second after its last HTLC, when the last revocation has been counted."""
+ROWS = ("singles", "batches", "idle")
+TURNS = int(os.environ.get("ASSENT_BENCH_TURNS", "5"))
+BATCH, SINGLES, APART_S = int(os.environ.get("ASSENT_BENCH_BATCH", "300")), 4, 2.0
+
+SETTLE_S, IDLE_S = 40, 40
+"""The last entry follows a payment after 30 s, and the service asks the host every 20 s."""
+
+RELEASE_13 = Path(os.environ.get("ASSENT_RELEASE_13") or ROOT / "build/releases/13/.venv/bin/assent")
+
+CPU_BARS = {"singles": {"out": 3.5, "in": 2.5}, "batches": {"out": 1.5, "in": 1.0}}
+RATE_AIM, IDLE_BAR = 0.8, 0.4
 
 _TITLE = f"Payments of {PAYMENT_SATS:,} sat through a channel; CPU in milliseconds for each"
+_ROLES, _LND = ("client", "host", "members"), "lnd to lnd"
+
+Figures = dict[str, float]
+Turns = dict[str, list[Figures]]
+"""The figures of each turn, by the name of the direction."""
 
 
-@dataclass
-class Cost:
-    """The seconds that some work took, and the CPU milliseconds of each role."""
+@dataclass(frozen=True)
+class Direction:
+    """Who is paid and how, and the processes whose CPU time counts."""
 
-    seconds: float
-    cpu_ms: dict[str, float]
-
-    def each(self, count: float, idle: Cost | None = None) -> dict[str, float]:
-        """Return the CPU time for one of `count`, less what idling would have taken."""
-        share = 0 if idle is None else self.seconds / idle.seconds
-        return {
-            role: (ms - (share and share * idle.cpu_ms[role])) / count for role, ms in self.cpu_ms.items()
-        }
+    name: str
+    payee: KeptLnd | Shop
+    pay: Callable[[Sequence[str]], object]
+    pids: Pids
 
 
-class Meter:
-    """Measures the CPU time of all processes. `lnd` is the peer, or both lnds when they pay each other."""
-
-    def __init__(self, pids: Mapping[str, Sequence[int]]) -> None:
-        self._pids = pids
-
-    def cost(self, what: str, work: Callable[[], object]) -> Cost:
-        print(f"  {what}", file=sys.stderr, flush=True)
-        before, began = self._read(), time.monotonic()
-        work()
-        seconds, after = time.monotonic() - began, self._read()
-        return Cost(seconds, {role: after[role] - before[role] for role in after})
-
-    def _read(self) -> dict[str, float]:
-        return {role: sum(map(cpu_ms, pids)) for role, pids in self._pids.items()}
-
-
-def _row(
-    what: str, per_s: float | None, wait_ms: float | None, each: Mapping[str, float]
-) -> tuple[Cell, ...]:
-    ours = [each.get(role) for role in ("client", "host", "members")]
-    return what, per_s, wait_ms, *ours, None if None in ours else sum(ours), each["lnd"]
-
-
-def _batch(
-    meter: Meter, what: str, invoices: Sequence[str], pay: Callable, rest: Callable
-) -> tuple[Cell, ...]:
-    cost = meter.cost(what, lambda: (pay(invoices), rest()))
-    return _row(what, len(invoices) / cost.seconds, None, cost.each(len(invoices)))
-
-
-def _singles(
-    meter: Meter, idle: Cost, what: str, invoices: Sequence[str], pay: Callable, rest: Callable
-) -> tuple[Cell, ...]:
-    waits_ms = []
-
-    def work() -> None:
-        for invoice in invoices:
-            began = time.monotonic()
-            pay([invoice])
-            waits_ms.append(1000 * (time.monotonic() - began))
-            rest()
-
-    cost = meter.cost(what, work)
-    return _row(what, None, median(waits_ms), cost.each(len(invoices), idle))
-
-
-def our_rows(load: Load) -> Iterator[tuple[Cell, ...]]:
-    """Yield the rows of payments between the wallet and lnd."""
-    peer, shop = load.peer, load.shop
-    meter = Meter({**load.pids(), "lnd": [peer.process.pid]})
-    load.pay(load.bills(peer, CALLERS))  # loads the code, and upgrades the log
-    load.be_paid(load.bills(shop, CALLERS))
-    load.rest()
-    yield _batch(meter, "we pay, in a batch", load.bills(peer, BATCH), load.pay, load.rest)
-    ours: list[str] = []
-    cost = meter.cost("we create invoices", lambda: ours.extend(load.bills(shop, BATCH + SINGLES)))
-    yield _row("we create invoices", len(ours) / cost.seconds, None, cost.each(len(ours)))
-    yield _batch(meter, "we are paid, in a batch", ours[SINGLES:], load.be_paid, load.rest)
-
-    def rest() -> None:
+@contextmanager
+def _directions(load: Load) -> Iterator[list[Direction]]:
+    """Give the peer a channel of the same type to a second lnd, and pay once in every direction."""
+    peer = load.peer
+    with KeptLnd(peer.root.with_name("second"), peer.btcd) as second:
+        peer.fund(2 * CHANNEL_SATS)
+        peer.connect(second)
+        confirm(peer.btcd, peer.begin_channel(second.key, CHANNEL_SATS, commitment_type="TAPROOT"), 6)
+        peer.await_channel(second)
+        both = {"lnd": [peer.process.pid, second.process.pid]}
+        directions = [
+            Direction("out", peer, load.pay, load.pids()),
+            Direction(_LND, second, lambda invoices: list(load.pool.map(peer.settle, invoices)), both),
+            Direction("in", load.shop, load.be_paid, load.pids()),
+        ]
+        for direction in directions:
+            direction.pay(load.bills(direction.payee, CALLERS))
         load.rest()
-        time.sleep(AFTER_SINGLE_S)
-
-    theirs = load.bills(peer, SINGLES)
-    rest()
-    idle = meter.cost("idle", lambda: time.sleep(IDLE_S))
-    yield _singles(meter, idle, "we are paid, singly", ours[:SINGLES], load.be_paid, rest)
-    yield _singles(meter, idle, "we pay, singly", theirs, load.pay, rest)
-    yield _row("idle, for each second", None, None, idle.each(idle.seconds))
-    load.check_balance()
+        yield directions
 
 
-def lnd_rows(load: Load) -> Iterator[tuple[Cell, ...]]:
-    """Yield the rows of the peer's payments to a second lnd, through a channel of the same type."""
-    payer = load.peer
-    with KeptLnd(payer.root.with_name("second"), payer.btcd) as payee:
-        payer.fund(2 * CHANNEL_SATS)
-        payer.connect(payee)
-        confirm(payer.btcd, payer.begin_channel(payee.key, CHANNEL_SATS, commitment_type="TAPROOT"), 6)
-        payer.await_channel(payee)
-        meter = Meter({"lnd": [payer.process.pid, payee.process.pid]})
-
-        def pay(invoices: Sequence[str]) -> None:
-            list(load.pool.map(payer.settle, invoices))
-
-        pay(load.bills(payee, CALLERS))
-        yield _batch(meter, "lnd to lnd, in a batch", load.bills(payee, BATCH), pay, load.rest)
-        idle = meter.cost("idle", lambda: time.sleep(1))
-        yield _singles(meter, idle, "lnd to lnd, singly", load.bills(payee, SINGLES), pay, load.rest)
+def _each(cpu_ms: Figures, count: int) -> Figures:
+    return {role: ms / count for role, ms in {**cpu_ms, "all": sum(cpu_ms.values())}.items()}
 
 
-def _result(row: tuple[Cell, ...]) -> str | None:
-    what, per_s, *_, ours_ms, _ = row
-    if not what.startswith(("we pay", "we are paid")):
-        return None
-    return "met" if (ours_ms <= AIM_MS if per_s is None else per_s >= AIM_PER_S) else "MISSED"
+def _singles(load: Load, direction: Direction) -> Figures:
+    (first, *invoices), waits_s = load.bills(direction.payee, 1 + SINGLES), []
+
+    def pay(invoice: str) -> None:
+        began_s = time.monotonic()
+        direction.pay([invoice])
+        waits_s.append(time.monotonic() - began_s)
+        time.sleep(max(0.0, APART_S - waits_s[-1]))
+
+    pay(first)  # every measured payment follows another
+    cost = cost_of(direction.pids, lambda: list(map(pay, invoices)))
+    return {**_each(cost.cpu_ms, SINGLES), "wait (ms)": 1000 * median(waits_s[1:])}
 
 
-def tables() -> Iterator[Table]:
-    """Yield the table of rates and CPU times."""
+def _batch(load: Load, direction: Direction) -> Figures:
+    invoices = load.bills(direction.payee, BATCH)
+    cost = cost_of(direction.pids, lambda: (direction.pay(invoices), load.rest()))
+    return {**_each(cost.cpu_ms, BATCH), "a second": BATCH / cost.seconds}
+
+
+def _alternate(load: Load, directions: Sequence[Direction], row: str) -> Turns:
+    turns: Turns = {direction.name: [] for direction in directions}
+    with profiled(load.pids(), row):
+        for turn in range(TURNS):
+            print(f"  {row}, turn {turn + 1} of {TURNS}", file=sys.stderr, flush=True)
+            for direction in directions[:: -1 if turn % 2 else 1]:
+                turns[direction.name].append((_singles if row == "singles" else _batch)(load, direction))
+    return turns
+
+
+def _costs(measured: dict[str, Turns], disk: str) -> Table:
+    columns = ("a second", "wait (ms)", *_ROLES, "all")
+    rows = (
+        (
+            f"{row}, {name}",
+            *(median(turn[key] for turn in taken) if key in taken[0] else None for key in columns),
+        )
+        for row, turns in measured.items()
+        for name, taken in turns.items()
+    )
+    notes = (
+        f"Medians of {TURNS} alternating turns of a 3-of-4. All data is on {disk}. Invoices are created beforehand.",
+        f"A turn has {SINGLES} singles, {APART_S:g} s apart, whose CPU includes the time between them.",
+        f"A batch has {BATCH:,} payments from {CALLERS} callers.",
+    )
+    return Table("channels", _TITLE, ("load", *columns), tuple(rows), notes)
+
+
+def _ratio(what: str, turns: Turns, name: str, key: str, bar: float) -> tuple[Cell, ...]:
+    ratios = [ours[key] / lnds[key] for ours, lnds in zip(turns[name], turns[_LND], strict=True)]
+    is_met = median(ratios) <= bar if key == "all" else median(ratios) >= bar
+    return f"{what}, {name}", median(ratios), min(ratios), max(ratios), bar, "met" if is_met else "MISSED"
+
+
+def _ratios(measured: dict[str, Turns]) -> Table:
+    rows = [
+        _ratio(f"CPU of {row}", turns, name, "all", bar)
+        for row, turns in measured.items()
+        for name, bar in CPU_BARS[row].items()
+    ]
+    if batches := measured.get("batches"):
+        rows += (_ratio("rate of batches", batches, name, "a second", RATE_AIM) for name in ("out", "in"))
+    title = "Our six processes, as a ratio to both lnds in the same turn"
+    return Table("channel_ratios", title, ("figure", "median", "least", "most", "bar", "result"), tuple(rows))
+
+
+def _idle(load: Load) -> Table:
+    title = "Idle with a channel, for each second, beside release 13"
+    if not RELEASE_13.exists():
+        return Table("channel_idle", title, ("result",), (("skipped: needs `make releases`",),))
+    print("  idle", file=sys.stderr, flush=True)
+    with wallet_beside(load.peer, "release-13", 3, 4, 9, RELEASE_13) as old:
+        for wallet in (load, old):
+            wallet.pay(wallet.bills(wallet.peer, 1))
+            wallet.be_paid(wallet.bills(wallet.shop, 1))
+        time.sleep(SETTLE_S)
+        ours, theirs = ({**p, "client and host": p["client"] + p["host"]} for p in (load.pids(), old.pids()))
+        with profiled(load.pids(), "idle"):
+            cost = cost_of(
+                ours | {f"old {role}": theirs[role] for role in theirs}, lambda: time.sleep(IDLE_S)
+            )
+
+    def row(role: str) -> tuple[Cell, ...]:
+        figures = [
+            used[key] / cost.seconds for used in (cost.wakeups, cost.cpu_ms) for key in (role, f"old {role}")
+        ]
+        ratio = figures[2] / figures[3]
+        return role, *figures, ratio, None if role == "members" else "met" if ratio <= IDLE_BAR else "MISSED"
+
+    columns = (
+        "process",
+        "wake-ups",
+        "release 13's",
+        "CPU (ms)",
+        "release 13's (ms)",
+        "ratio",
+        f"bar {IDLE_BAR}",
+    )
+    notes = (f"Both ran in the same {IDLE_S} s, on regtest, where the chain is polled five times as often.",)
+    return Table("channel_idle", title, columns, tuple(map(row, ours)), notes)
+
+
+def tables(rows: Sequence[str] = ROWS) -> Iterator[Table]:
+    """Yield the tables of the costs, of their ratios to lnd's, and of idling."""
     if (table := skipped("channels", _TITLE)) is not None:
         yield table
         return
-    with loaded(3, 4, book_bits=10 + (BATCH // 1_000).bit_length()) as load:
-        rows, disk = [*our_rows(load), *lnd_rows(load)], file_system(load.peer.root)
-    key = SigningKey.generate()
-    verify = partial(key.verify_key.verify, key.sign(b""))
-    verify_us = interleaved({"verify": lambda: verify}, turns=2_000)["verify"]
-    yield Table(
-        name="channels",
-        title=_TITLE,
-        columns=("load", "a second", "wait (ms)", "client", "host", "4 members", "all ours", "lnd", "aim"),
-        rows=tuple((*row, _result(row)) for row in rows),
-        notes=(
-            f"Aims: {AIM_PER_S} a second each way in batches, and {AIM_MS} ms of all our CPU for a single payment.",
-            f"Batches have {BATCH:,} payments from {CALLERS} callers. All data is on {disk}.",
-            f"For scale, this machine verifies an Ed25519 signature in {verify_us:.0f} microseconds.",
-        ),
-    )
+    with loaded(3, 4, book_bits=12) as load:
+        if paying := [row for row in CPU_BARS if row in rows]:
+            with _directions(load) as directions:
+                measured = {row: _alternate(load, directions, row) for row in paying}
+            load.check_balance()
+            yield _costs(measured, file_system(load.peer.root))
+            yield _ratios(measured)
+        if "idle" in rows:
+            yield _idle(load)
