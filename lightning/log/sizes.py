@@ -14,7 +14,7 @@ from lightning.log.tags import Tag
 from lightning.log.updates import live_ids
 from lightning.values import MAX_CHANNELS, OLD_MAX_CHANNELS, Refusal, encode
 
-MAX_ENTRY_BYTES, MAX_STATE_BYTES = 200 * 1024, 780 * 1024
+MAX_STATE_BYTES = 780 * 1024
 """A state, its certificate and an entry fit one message."""
 
 MAX_WALLET_HTLCS = 300

@@ -53,7 +53,7 @@ from lightning.values import Refusal, encode
 RULES = ISOLATION_RULES
 """The newest version of the rules in this package. It also follows every older one."""
 
-MAX_ENTRY_BYTES = 256 * 1024
+MAX_ENTRY_BYTES = 200 * 1024
 """Holds a `resume` for all channels with the largest books, in which each of 7 members lists them all."""
 
 MAX_FIRST_STEPS = 128
@@ -73,7 +73,7 @@ def apply(group: Group, state: State, entry: Entry) -> State:
     """Return the state after an entry whose fields are within the bounds of their types, or raise Refusal."""
     if entry.height != state.height + 1:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
-    _check_size(entry, sizes.MAX_ENTRY_BYTES if sizes.is_shared(state) else MAX_ENTRY_BYTES)
+    _check_size(entry)
     handover.check_may_step(group, state, entry.steps[0] if entry.steps else None)
     upgrading.check_alone(entry.steps)
     after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
@@ -246,6 +246,6 @@ def _without(state: State, removed: Channel) -> State:
     return receiving.without_finished(replace(state, channels=channels))
 
 
-def _check_size(entry: Entry, most: int) -> None:
-    if (size := len(encode(entry))) > most:
-        raise Refusal(Tag.LOG_STEP, f"the entry has {size:,} bytes, and the limit is {most:,}")
+def _check_size(entry: Entry) -> None:
+    if (size := len(encode(entry))) > MAX_ENTRY_BYTES:
+        raise Refusal(Tag.LOG_STEP, f"the entry has {size:,} bytes, and the limit is {MAX_ENTRY_BYTES:,}")

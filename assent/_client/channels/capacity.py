@@ -53,6 +53,7 @@ class CapacityWatch:
         self.due_at = 0.0
         """The monotonic time of the next question."""
         self._reader, self._awaits_pieces = StatusReader(), False
+        self._is_outdated = False
 
     def step(self, *, has_changed: bool) -> None:
         """Store an answer, and ask again if that is due. `has_changed` means that a payment has just moved on."""
@@ -61,7 +62,9 @@ class CapacityWatch:
             payload, self._call = next(iter(self._call.replies.values())), None
             with suppress(ClusterError):
                 self._take(payload, now_s)
-        if has_changed and not (self._call and self._awaits_pieces):
+        self._is_outdated |= has_changed
+        if self._is_outdated and self._call is None:  # a new query would end the fetching of pieces
+            self._is_outdated = False
             self.due_at = min(self.due_at, now_s + _BUSY_EVERY_S)
         if now_s >= self.due_at:
             if self._call is not None:

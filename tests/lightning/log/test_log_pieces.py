@@ -6,7 +6,7 @@ from worlds.channel_log import tag_of
 from worlds.full_wallet import BIG, FullWallet
 
 from lightning.book import MAX_BITS
-from lightning.log import handover, sizes, validator
+from lightning.log import handover, validator
 from lightning.log import state as states
 from lightning.log.certificates import check_certified, state_hash
 from lightning.log.state import State
@@ -56,10 +56,7 @@ def test_under_older_rules_no_member_lists_more_than_32_channels(world, rules, t
     assert tag_of(handover.check_retirement, world.group, shown.state, retirement) == tag
 
 
-@pytest.mark.parametrize("has_room", [True, False])
-def test_the_largest_resume_fits_an_entry(world, has_room, monkeypatch):
-    if not has_room:
-        monkeypatch.setattr(validator, "MAX_ENTRY_BYTES", sizes.MAX_ENTRY_BYTES)
+def test_the_largest_resume_fits_an_entry(world):
     old, ids = world.group, [channel.id for channel in world.full.channels]
     new = replace(old, epoch=b"e" * 32, sharings=(old,))
     state = replace(world.full, epoch=new.epoch, retiring=b"", handed_at=BIG)
@@ -72,4 +69,4 @@ def test_the_largest_resume_fits_an_entry(world, has_room, monkeypatch):
         tuple((key, NamedSigners(world.everyone, lock)) for key in ids),
     )
     entry = decode(encode(Entry(BIG + 1, world.certified(state).certificate, (step,))), Entry)
-    assert tag_of(validator.apply, new, state, entry) == (None if has_room else Tag.LOG_STEP)
+    assert validator.apply(new, state, entry).retiring is None

@@ -152,7 +152,7 @@ def test_the_largest_state_stays_within_its_limit():
     )
     listing = replace(world.certificate.acks[0], listed=(bytes(32),) * OLD_MAX_CHANNELS)
     certificate = replace(world.certificate, acks=(listing,) * 7)
-    assert sizes.MAX_STATE_BYTES + sizes.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
+    assert sizes.MAX_STATE_BYTES + validator.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
 
 
 def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():

@@ -10,13 +10,13 @@ from lightning.group import Group
 from lightning.log.sizes import max_channels
 from lightning.log.state import State
 from lightning.log.steps import MAX_STEPS, Sign, Step, Take
-from lightning.log.validator import apply_steps
+from lightning.log.validator import MAX_ENTRY_BYTES, apply_steps
 from lightning.values import Refusal, encode
 
-_MAX_BYTES, _SIGN_BYTES = 100 * 1024, 50 * 1024
+_MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
 """A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
 
-_TAKE_BYTES = 75 * 1024
+_TAKE_BYTES = 3 * _MAX_BYTES // 4
 """Peers decide how many `take` steps wait, so those leave room for payments, facts and accepts."""
 
 _S = TypeVar("_S", bound=Step)

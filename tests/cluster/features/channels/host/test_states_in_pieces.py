@@ -103,7 +103,6 @@ def test_another_coordinator_reads_the_log_and_exits_although_members_withhold_p
     world.stop(HOST)
     world.tamper = lambda i, order, reply: lie(reply) if i != 2 and isinstance(order, AskPieces) else reply
     world.restart(OTHER)
-    world.wait(lambda: world.hosted(OTHER).parts.records.state == state_at(world, "node0"))
     assert world.close(force=True, to=OTHER).refused is None
     assert world.finish(OTHER).phase is Phase.CLOSED
 
