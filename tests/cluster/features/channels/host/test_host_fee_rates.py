@@ -223,6 +223,25 @@ def test_a_new_host_sends_the_rate_that_the_old_one_has_logged():
     assert is_paid(world)
 
 
+def test_the_peers_shutdown_may_cross_our_rate(no_pause):
+    world = funded()
+    blocks_pay(world, 30)
+    world.wait(lambda: world.channel.signed)
+    world.peer.shut_down()
+    blocks_pay(world, 50)
+    assert world.finish().view.ending is Ending.MUTUAL and rates_heard(world) == [30]
+
+
+def test_a_revoked_commitment_at_another_rate_is_punished():
+    world = funded()
+    revoked = world.peer.commitment_tx()
+    blocks_pay(world, 30)
+    reaches(world, 30)
+    world.blocks.offer(revoked)
+    view = world.finish().view
+    assert view.ending is Ending.REVOKED and view.returned_sats > SATS - 20_000
+
+
 def test_one_member_cannot_move_our_rate():
     world = funded()
     world.tamper = lambda member, order, reply: (

@@ -221,7 +221,7 @@ def says(kind, *fields):
         (says(wire.Error, b"internal error"), "peer-error"),
         (bad_signature, "policy-commitment"),
         (lambda peer: peer.add(699_000_000), "policy-commitment-reserve"),
-        (lambda peer: peer.set_fee(2_501), "policy-commitment-fee-range"),
+        (lambda peer: peer.set_fee(500_001), "policy-commitment-fee-range"),
         (says(wire.UpdateFulfillHtlc, 0, bytes(32)), "peer-violation"),
         (says(wire.RevokeAndAck, bytes(32), NODE_ID), "peer-violation"),
         (says(wire.ClosingSig, b"", b"", 1, 0), "peer-violation"),
