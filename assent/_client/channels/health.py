@@ -114,7 +114,7 @@ def health_of(
             for hosted in status.channels
             if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
         ),
-        books=books_of(exits),
+        books=books_of(exits, status.tip),
         is_handing_over=state.retiring is not None,
         has_host=True,
         needs_host=_needs_host(group, roster, status),
