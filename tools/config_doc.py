@@ -84,6 +84,11 @@ SECTIONS = {
                 "Coordinator: `ADDRESS:PORT` at which the host of a channel wallet accepts Lightning peers. "
                 "Without it, `assent channel accept` chooses one.",
             ),
+            "keep_channel_history": (
+                "`forever`",
+                "The age, such as `30d`, at which this machine "
+                "[deletes records about channels](../guides/hold-a-channel.md#limit-the-history) that nothing needs.",
+            ),
             "member_listen": (
                 "none",
                 "Node: `tcp://HOST:PORT` at which the other members of its channel wallets reach it. "

@@ -147,7 +147,7 @@ CHANNEL_SCHEMAS = {
         "": "An invoice of a channel wallet.",
         "wallet": "The wallet's name.",
         "payment_hash": "Its payment hash, as used in paths.",
-        "invoice": "The BOLT 11 text to give to the payer.",
+        "invoice": "The BOLT 11 text to give to the payer. Empty once `keep_channel_history` has deleted it.",
         "key": "The key with which it was created, if any.",
         "amount_msat": "The amount that it asks for.",
         "note": "Its description.",

@@ -11,6 +11,7 @@ from contextlib import closing
 
 from assent._client.channels.capacity import CapacityWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
+from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
@@ -53,6 +54,7 @@ class ChannelWorker:
             InvoiceWatch(wallet.ledger, line),
             CapacityWatch(wallet, line, self._check),
         )
+        self._history = HistoryUpkeep(wallet.ledger, line)
         self._progress, self._wallet = client.progress, wallet
         self._health: ChannelHealth | None = None
         self._check_at = 0.0
@@ -78,6 +80,7 @@ class ChannelWorker:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
         self._version = version
+        self._history.step()
         self._capacity.step(has_changed=has_changed)
         return self._payments.is_busy
 

@@ -105,6 +105,8 @@ class PaymentDriver:
         channel = None if payment is None else payment.channel
         if payment is None or channel is None or channel.request is None or not channel.can_succeed:
             return []
+        if not channel.request.request.letter:  # it is final, and its request was deleted
+            return []
         facts = channel.order.token, channel.progress, payment.stop is not None, bool(channel.preimage)
         return [Requested(payment.id, channel.request.request_id, *facts)]
 
