@@ -127,6 +127,12 @@ def test_a_clock_that_was_set_back_makes_no_wait_longer():
     assert goes_on(world, PACE_MS + 2_000)
 
 
+def test_a_whole_payment_that_we_would_refuse_for_its_dust_does_not_end_the_wait():
+    world = waiting()
+    world.peer.pay(world.invoice(52_000_000).invoice, world.blocks.tip + 147, *[2_000_000] * 26)
+    assert not goes_on(world)
+
+
 def any_invoice(receiver, state, part):
     return (issued := receiver._invoices.find(part.htlc.payment_hash)) and issued.asked.lock
 
