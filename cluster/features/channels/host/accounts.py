@@ -13,8 +13,8 @@ from cluster.features.channels.host.opening import overdue_funding
 from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
 from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
-from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
-from cluster.features.channels.protocol.ability import Condition, condition_of
+from cluster.features.channels.protocol.abilities import worth_hinting
+from cluster.features.channels.protocol.ability import Ability, Condition, ability_of, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import HostedChannel, Status
@@ -45,6 +45,8 @@ class Accounts:
         """The time and the tip since which a connected peer has not resumed a channel."""
         self._away: set[bytes] = set()
         """The channels whose peer was not connected when the log last worked."""
+        self._ready: dict[bytes, tuple[object, Ability]] = {}
+        """By ready channel, what its amounts follow from, and its ability when an invoice last needed that."""
         hints.choose = self._hinted
 
     @property
@@ -60,11 +62,13 @@ class Accounts:
         self._follow_at_ms = now_ms + FOLLOW_EVERY_MS
         self._timeline.tidy()
         self._hindered.tidy()
-        conditions = {}
+        conditions, away = {}, set()
         for workers in self._channels.values():
             hosted, note = workers.hosted, workers.hosted.note
             if hosted.logged is not None:
-                conditions[hosted.id] = condition_of(hosted.logged, _present(workers))
+                conditions[hosted.id] = condition_of(hosted.logged, facts := _present(workers))
+                if not facts.is_connected:
+                    away.add(hosted.id)
                 self._follow_waits(workers, conditions[hosted.id])
                 if note.second_point and note.view and not note.taken_height:
                     hosted.amend(taken_height=note.view.funding_height)
@@ -72,7 +76,7 @@ class Accounts:
         unresumed = (key for key, condition in conditions.items() if condition is Condition.NOT_RESUMED)
         self._returns = {key: self._returns.get(key, start) for key in unresumed}
         if self._wallet.log.is_working:
-            self._away = {key for key in conditions if not self._channels[key].hosted.facts.is_connected}
+            self._away = away
 
     def _follow_waits(self, workers: ChannelWorkers, condition: Condition) -> None:
         is_hindered = condition in _IN_TRANSIT and _cause(workers, live_channel(workers, ())) is not None
@@ -88,11 +92,26 @@ class Accounts:
         return replace(status, channels=tuple(listed))
 
     def _hinted(self, msat: int) -> list[bytes]:
-        self.follow(at_once=True)
-        known = abilities_of(self.status(), self._wallet.group.w).items()
-        return worth_hinting(
-            {key: each for key, each in known if self._hints.forwarding(key) is not None}, msat
-        )
+        wallet, uncovered, known = self._wallet, set(uncovered_channels(self._wallet)), {}
+        kept, self._ready, is_followed = self._ready, {}, False
+        shared = wallet.members.tip(), wallet.members.frozen(), wallet.members.silence() is None
+        for channel in wallet.records.state.channels:
+            key, forwarding = channel.id, self._hints.forwarding(channel.id)
+            if forwarding is None or (workers := self._channels.get(key)) is None:
+                continue
+            present = _present(workers)
+            inputs = shared, channel, present, forwarding, key in uncovered, workers.hosted.note
+            if not is_followed and condition_of(channel, present) is not Condition.READY:
+                is_followed = True
+                self.follow(at_once=True)
+            if key in kept and kept[key][0] == inputs:
+                known[key] = kept[key][1]
+            else:
+                facts = self._facts(live_channel(workers, uncovered), key in uncovered)
+                known[key] = ability_of(channel, facts or present, shared[0])
+            if known[key].condition is Condition.READY:
+                self._ready[key] = inputs, known[key]
+        return worth_hinting(known, msat)
 
     def _facts(self, listed: HostedChannel, lacks_coins: bool) -> ChannelFacts | None:
         workers = self._channels.get(listed.channel)

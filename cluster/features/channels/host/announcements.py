@@ -29,6 +29,7 @@ class Announcements:
         self._wallet, self._shelf = wallet, wallet.shelves.add("announced", Announced)
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
         self._checks = Allowances(MAX_CHECKS, CHECK_EVERY_MS)
+        self._visit = 0
         self._unstored: dict[bytes, Announced] = {}
 
     @property
@@ -46,8 +47,11 @@ class Announcements:
                 addresses = read_addresses(said.addresses)
                 self._unstored[said.node] = replace(known, addresses=addresses, timestamp=said.timestamp)
 
-    def store(self) -> None:
-        """Store what has changed, also how each peer is connected, and forget the peers without a channel."""
+    def store(self, visit: int) -> None:
+        """Store what has changed. Once for each `visit` of all channels, also see who is connected how, or gone."""
+        if visit == self._visit and not self._unstored:
+            return
+        self._visit = visit
         peers, now_ms = self._peers(), self._wallet.context.now_ms
         for peer in peers:
             connection, known = self._wallet.peers.connection(peer), self._known(peer)

@@ -154,12 +154,12 @@ class Hosted:
     @property
     def note(self) -> Note:
         """What is stored about the channel besides the log."""
-        return self.wallet.records.notes.get(self.id, self.first_note)
+        return self.wallet.records.notes.get(self.first_note.channel, self.first_note)
 
     @property
     def logged(self) -> Channel | None:
         """The channel in the certified state, if it is there."""
-        return self.wallet.records.state.channel(self.id)
+        return self.wallet.records.state.channel(self.first_note.channel)
 
     @property
     def channel(self) -> Channel:

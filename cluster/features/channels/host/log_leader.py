@@ -265,12 +265,7 @@ class LogLeader:
         return True
 
     def _is_damaged(self) -> bool:
-        """Return True if the state that a start has rebuilt is not the one that its certificate names."""
-        try:
-            check_certified(self._group, self._records.state, self._records.certificate)
-        except Refusal:
-            return True
-        return False
+        return self._records.proven(self._group) is not self._records.state
 
     def _rank(self, certificate: Certificate) -> tuple[int, int]:
         channels, w = self._records.state.channels, self._group.w

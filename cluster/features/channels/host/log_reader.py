@@ -36,6 +36,7 @@ class LogReader:
         )
         logs = {member: log for member, log in answers.good.items() if not log.in_pieces}
         named = {i: log.certificate for i, log in answers.good.items() if log.in_pieces and log.certificate}
+        start, base = self._records.state, self._records.proven(self._group)
         jobs = {member: self._fetch(member, certificate) for member, certificate in named.items()}
         until_ms = self._context.now_ms + ROUND_MS
         while True:
@@ -44,7 +45,7 @@ class LogReader:
                     next(job)
                 except (StopIteration, Refusal):
                     del jobs[member]
-            height = self._records.state.height
+            height = (base if self._records.state is start else self._records.state).height
             if all(named[member].height <= height for member in jobs) or self._context.now_ms >= until_ms:
                 break
             yield
@@ -56,8 +57,8 @@ class LogReader:
 
     def _fetch(self, member: int, certificate: Certificate) -> Job[None]:
         part, asked = notice_of(certificate), None
-        while certificate.height > self._records.state.height:
-            ask, whole = self._receiver.take(self._group, self._records.state, member, part)
+        while certificate.height > (held := self._records.proven(self._group)).height:
+            ask, whole = self._receiver.take(self._group, held, member, part)
             if whole is not None:
                 self._adopt(member, Log(whole.state, whole.certificate))
             if ask.is_done and part != notice_of(certificate):

@@ -257,7 +257,7 @@ class Members:
 
     def exiting(self, channel_id: bytes) -> int:
         """Return how many members say that they approved a channel's exit and lack the transaction."""
-        return sum(channel_id in report.exiting for report in self.reports().values())
+        return len([report for report in self.reports().values() if channel_id in report.exiting])
 
     def verdicts(self, fact: Fact) -> tuple[Verdict, ...]:
         """Return the members' current, valid statements of a fact."""

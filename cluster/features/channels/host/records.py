@@ -8,11 +8,13 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
 from cluster.protocol.records.channels import ChannelHostRecord
+from lightning.group import Group
+from lightning.log.certificates import check_certified
 from lightning.log.deltas import Difference, completed, difference, is_whole_due
 from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Proposal, State
 from lightning.log.steps import Certificate, Entry, Upgrade
 from lightning.revocation import RevocationProof
-from lightning.values import Value, decode, encode
+from lightning.values import Refusal, Value, decode, encode
 from lightning.views import ChannelView
 
 
@@ -175,6 +177,14 @@ class HostRecords:
         self._joining: set[int] = set()
         self._run: set[int] = set()
         """The hashes of the payloads that hold the states from the last whole one on."""
+
+    def proven(self, group: Group) -> State:
+        """Return the state, or the first one if a start has rebuilt another than its certificate names."""
+        try:
+            check_certified(group, self.state, self.certificate)
+        except Refusal:
+            return State()
+        return self.state
 
     @property
     def coming_rules(self) -> int:

@@ -239,9 +239,13 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
 
 def uncovered_channels(wallet: WalletParts) -> Collection[bytes]:
     """Return the channels that the wallet's coins do not cover, if they cover first those that can receive most."""
+    if (covered := wallet.members.channels_covered()) is None or covered >= len(
+        wallet.records.state.channels
+    ):
+        return ()
     inbound_msat = {
         each.id: msat for each in wallet.records.state.channels if (msat := receivable_msat(each))
     }
-    if (covered := wallet.members.channels_covered()) is None or is_small(sum(inbound_msat.values())):
+    if is_small(sum(inbound_msat.values())):
         return ()
     return sorted(inbound_msat, key=inbound_msat.__getitem__, reverse=True)[covered:]

@@ -147,7 +147,7 @@ def revocation_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not talk.inbox and context.now_ms < talk.enter_revoked_at_ms:
         context.wake_by(talk.enter_revoked_at_ms)
         return None
-    is_idle = not (talk.inbox or talk.updates or hosted.wallet.would_pay())
+    is_idle = not (talk.inbox or hosted.wallet.would_pay())
     until_ms = talk.enter_revoked_at_ms + LAST_WAIT_MS
     if is_idle and context.now_ms < until_ms and hosted.wallet.log.may_wait(hosted.channel):
         hosted.lingering = talk

@@ -245,7 +245,7 @@ class HostedWallet:
         self.accounts.follow()
         self.money.end_turn()
         if parts.log.leads:
-            self.announcements.store()
+            self.announcements.store(self.visits.rounds)
         parts.rounds.flush()
         self.handover.flush()
         self._delete_used_books()

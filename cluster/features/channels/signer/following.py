@@ -84,7 +84,8 @@ class Follower:
 
     def take_pieces(self, sender: bytes, part: Pieces, turn: Turn) -> AskPieces:
         """Collect a part of a newer state. Nothing is stored or used before the state is whole."""
-        ask, whole = self.receiver.take(self._membership.group, self._membership.state, sender, part)
+        held = State() if self._membership.is_damaged else self._membership.state
+        ask, whole = self.receiver.take(self._membership.group, held, sender, part)
         if whole is not None:
             self.catch_up(whole, turn)
         return ask

@@ -1,5 +1,6 @@
 """The audit replays a channel log from the records of real members and a real host, clean and altered."""
 
+from copy import copy
 from functools import cache
 
 import pytest
@@ -19,7 +20,8 @@ from cluster.features.channels.host.records import Proposed, Stored
 from cluster.features.channels.signer.claiming import Kept
 from cluster.io.storage.store import Store
 from cluster.protocol.messages.codec import encode as encode_message
-from cluster.protocol.records.channel_payloads import PreimageOpened, event_in, record_of
+from cluster.protocol.records.channel_events import EventRecords
+from cluster.protocol.records.channel_payloads import PreimageOpened, record_of
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.channels import (
     ChannelEntryRecord,
@@ -83,11 +85,23 @@ def edited(name, edit):
     return audit_of(busy(), **{name: edit(list(busy().seats[name].disk))})
 
 
-def entry_changed(change, only=2):
-    def changed_record(body):
-        return record_of(change(event_in(body)), body.at_ms)
+def event_changed(kind, change, only):
+    """Return an edit that changes one of a member's events."""
 
-    return changed(ChannelEntryRecord, changed_record, only=only)
+    def edit(records):
+        place = [i for i, record in enumerate(records) if isinstance(read(record), kind)][only]
+        reader = EventRecords()
+        for record in records[:place]:
+            reader.read(read(record))
+        event = copy(reader).read(read(records[place]))
+        [body] = reader.write(change(event), (), 0)
+        return changed(kind, lambda _: body, only=only)(records)
+
+    return edit
+
+
+def entry_changed(change, only=2):
+    return event_changed(ChannelEntryRecord, change, only)
 
 
 def with_event(world, index, event):
@@ -178,13 +192,12 @@ EDITS = {
     ),
     "does not follow from entry": entry_changed(lambda it: replace(it, state=replace(it.state, used_ids=()))),
     "with an invalid signature": entry_changed(lambda it: replace(it, ack=forged(it.ack))),
-    "that is not in its record log": without(ChannelEntryRecord, only=1),
-    "an invalid certificate": changed(
+    "that is not in its record log": without(ChannelEntryRecord, only=0),
+    "a record about channels is malformed": without(ChannelEntryRecord, only=1),
+    "an invalid certificate": event_changed(
         ChannelStateRecord,
-        lambda body: record_of(
-            replace(it := event_in(body), certificate=replace(it.certificate, acks=it.certificate.acks[:2])),
-            0,
-        ),
+        lambda it: replace(it, certificate=replace(it.certificate, acks=it.certificate.acks[:2])),
+        0,
     ),
     "made a second nonce": entry_changed(
         lambda it: replace(it, nonces=((it.state.channels[0].id, 0),) * 2), -1

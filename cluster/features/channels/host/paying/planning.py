@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
@@ -21,7 +22,7 @@ from lightning.log.state import Channel, State
 from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
 from lightning.routing.routes import Route
-from lightning.values import MAX_HTLCS, Refusal
+from lightning.values import MAX_CHANNELS, MAX_HTLCS, Refusal
 from taproot.invoices import NotProven
 
 QUOTED_BLOCKS = 2_016
@@ -80,6 +81,7 @@ def known_tip(wallet: WalletParts) -> int:
     return tip
 
 
+@lru_cache(2 * MAX_CHANNELS)
 def first_hop(channel: Channel) -> FirstHop:
     """Return what a channel can take now."""
     (least_msat, spendable_msat), slots = sending_range_msat(channel), queries.free_slots(channel)
@@ -90,15 +92,13 @@ def plan(
     wallet: WalletParts, state: State, wish: Wish, hops: Sequence[FirstHop], failed: Failed
 ) -> list[Route]:
     """Return routes over `hops`. Raise Later if our channels may have some soon, and otherwise Refusal."""
-    graph, channels = wallet.context.graph, open_channels(wallet, state)
-    if not channels:
-        raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel; open one first")
-    if all(map(fee_rates.is_high, channels)):
-        raise Refusal(PayTrouble.NO_CAPACITY, high_fee(channels[0]).line)
+    graph = wallet.context.graph
+    if not any(hop.spendable_msat for hop in hops):
+        _check_open(open_channels(wallet, state))
     try:
         return find_routes(graph, wish, hops, failed)
     except NoRoute as now:
-        hoped = [_hoped_for(state, channel) for channel in channels]
+        hoped = [_hoped_for(state, channel) for channel in open_channels(wallet, state)]
         if {hop[:3] for hop in hoped} == {hop[:3] for hop in hops} and all(
             h.slots == MAX_HTLCS for h in hops
         ):
@@ -108,6 +108,13 @@ def plan(
     except NoRoute as ever:
         raise Refusal(_TROUBLES[ever.lack], str(ever)) from None
     raise why_later(wallet, (route.channel_id for route in routes))
+
+
+def _check_open(channels: Sequence[Channel]) -> None:
+    if not channels:
+        raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel; open one first")
+    if all(map(fee_rates.is_high, channels)):
+        raise Refusal(PayTrouble.NO_CAPACITY, high_fee(channels[0]).line)
 
 
 def open_channels(wallet: WalletParts, state: State) -> list[Channel]:
