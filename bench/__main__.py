@@ -30,6 +30,7 @@ PARTS = (
     "routes",
     "channels",
     "channel_growth",
+    "many_channels",
     "oracles",
     "joining",
     "phone",
