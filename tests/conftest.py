@@ -32,6 +32,8 @@ LONGEST = {
     "test_demo", "test_unattended", "test_dashboard", "test_stored_clusters",
 }  # fmt: skip
 
+os.environ["ASSENT_DISK_RESERVE_MIB"] = "0"  # no test may depend on this machine's free space
+
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
 settings.register_profile("random", EVERYWHERE, max_examples=50)

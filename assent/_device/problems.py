@@ -54,6 +54,7 @@ class ProblemCode(StrEnum):
     CHANNEL_BOOK_LOW = "channel-book-low"
     CHANNEL_CLAIM_DEADLINE = "channel-claim-deadline"
     CHANNEL_CLOSE_STUCK = "channel-close-stuck"
+    CHANNEL_DISK_LOW = "channel-disk-low"
     CHANNEL_DUTY_LATE = "channel-duty-late"
     CHANNEL_EXIT_COINS = "channel-exit-coins"
     CHANNEL_EXIT_NEAR = "channel-exit-near"
@@ -78,6 +79,7 @@ class ProblemCode(StrEnum):
     CHANNEL_UNPLACED = "channel-unplaced"
     CHANNEL_VIEW_WEAK = "channel-view-weak"
     CHANNEL_UPDATES_STOPPED = "channel-updates-stopped"
+    CHANNEL_UPGRADE_WAITS = "channel-upgrade-waits"
     CHANNELS_UNCHECKED = "channels-unchecked"
 
     @property

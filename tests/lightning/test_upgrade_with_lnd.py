@@ -1,6 +1,7 @@
 """A real cluster of an earlier release, with a channel to stock lnd, is upgraded one machine at a time."""
 
-from contextlib import ExitStack
+import shutil
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from typing import Any
 
@@ -10,12 +11,18 @@ from worlds.channel_cluster import DEPTH, WALLET, ChannelCluster, channel_cluste
 from worlds.lnd import Lnd, confirm
 from worlds.releases import mixed, needs_release, release
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from cluster.errors import Waiting
+from cluster.features.channels.host.records import HostRecords
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.records.table import read
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
 
 SATS, PUSH_SATS, SENT_SATS, RECEIVED_SATS, ON_CHAIN_SATS = 1_000_000, 300_000, 2_000, 7_000, 100_000
+HELD_SATS = 21_000
 NODES = ("home", "office", "cloud")
 """A 2-of-3 channel wallet needs all three for each payment, so nodes of two releases must work together."""
 
@@ -30,7 +37,7 @@ class Upgrade:
     channel: Any
     ours_sats: int = PUSH_SATS
 
-    def pay_both_ways(self, invoice):
+    def pay_both_ways(self, invoice, held_sats=0):
         world, lnd = self.world, self.lnd
 
         bill = lnd.invoice(SENT_SATS)
@@ -47,7 +54,7 @@ class Upgrade:
         assert world.until("lnd stays connected", pay_once_connected).need()["preimage"]
         assert lnd.pay(invoice) and world.receipt(invoice)
         self.ours_sats += RECEIVED_SATS - SENT_SATS
-        world.reaches(self.channel, phase="open", ours_sats=self.ours_sats)
+        world.reaches(self.channel, phase="open", ours_sats=self.ours_sats - held_sats)
 
     def pay_on_chain(self):
         world, cluster = self.world, self.world.cluster
@@ -72,6 +79,18 @@ class Upgrade:
         self.pay_on_chain()
         for machine in (*NODES, COORDINATOR):
             assert cluster.run(machine, "status").need()["complaints"] == [], (name, machine)
+
+    def stored_rules(self):
+        """Return the version of the rules in the records of the host, which must be stopped."""
+        records, datadir = HostRecords(), DataDir(self.world.cluster.datadir(COORDINATOR), NETWORK)
+        with closing(Store.open(datadir.database)) as store:
+            for entry in map(read, store.read()):
+                if isinstance(entry, ChannelHostRecord):
+                    records.apply(entry.payload)
+        return records.state.rules
+
+    def doctor(self, name):
+        return str(self.world.cluster.run(name, "doctor").facts)
 
     def close_by_force(self):
         world, channel = self.world, self.channel
@@ -111,6 +130,50 @@ def test_a_channel_pays_both_ways_at_every_step_of_the_upgrade(opened_by, number
     for name in order:
         upgrade.step(name)
     upgrade.close_by_force()
+
+
+@needs_release(13)
+def test_a_channel_of_release_13_takes_the_new_rules_pays_and_punishes_a_state_from_before(
+    opened_by, tmp_path, monkeypatch
+):
+    upgrade = opened_by(13)
+    world, cluster, lnd, channel = upgrade.world, upgrade.world.cluster, upgrade.lnd, upgrade.channel
+    before_sats, held = world.balance_sats(), lnd.hold_invoice(HELD_SATS, bytes(range(32)))
+    paying = cluster.begin(CLIENT, "pay", held, "--yes", "--key", "held")
+    world.until("lnd holds it", lambda: lnd.lookup(held)["state"] == "ACCEPTED")
+    paying.kill()
+    cluster.finish(paying)
+    with lnd.stopped():
+        shutil.copy(lnd.database, tmp_path / "old.db")
+
+    cluster.upgrade(COORDINATOR, *NODES)
+    world.returns_to(lnd, channel)
+    upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
+    assert f"wait for {CLIENT}" in upgrade.doctor(COORDINATOR)
+    cluster.upgrade(CLIENT)
+    upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
+    assert "channel-upgrade-waits" not in upgrade.doctor(COORDINATOR)
+    lnd.cancel(held)
+    assert world.pay(held, "--key", "held").facts["outcome"] == "not_paid"
+
+    # From our `channel_reestablish`, lnd would learn that its state is old, and refuse to publish it.
+    cluster.stop(COORDINATOR, *NODES)
+    assert upgrade.stored_rules() == 4
+    monkeypatch.setenv("ASSENT_DISK_RESERVE_MIB", str(2**39))  # justice must work with full disks too
+    cluster.start(*NODES)
+    world.until("home has measured its disk", lambda: "channel-disk-low" in upgrade.doctor("home"))
+    with lnd.stopped():
+        shutil.copy(tmp_path / "old.db", lnd.database)
+    lnd.close_channel(channel["funding_txid"], force=True)
+    commitment = world.spender(channel["funding_txid"], channel["funding_vout"])
+    cluster.start(COORDINATOR)
+    world.btcd.mine(1)
+    amounts = world.amounts_sats(commitment)
+    taken = HELD_SATS, PUSH_SATS - HELD_SATS, max(amounts)
+    claims = {world.spender(commitment, amounts.index(sats)) for sats in taken}
+    world.btcd.mine(DEPTH)
+    world.reaches(channel, phase="closed", ending="revoked-commitment")
+    assert world.balance_sats() == before_sats + sum(taken) - world.fees_sats(*claims)
 
 
 @needs_release(11)

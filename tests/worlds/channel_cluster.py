@@ -135,7 +135,7 @@ class ChannelCluster:
     def fail_htlc(self, lnd: Lnd, channel: Mapping[str, Any]) -> None:
         """Have lnd offer an HTLC, and wait until it has failed. That revokes two commitments of each side."""
         txid = channel["funding_txid"]
-        assert lnd.send_htlc(txid, 20_000)["failure"]["code"].startswith("INVALID_ONION")
+        assert lnd.send_htlc(txid, 20_000)["failure"]["code"] == "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS"
         self.until("lnd has no HTLC", lambda: (lnd.channel(txid) or {}).get("pending_htlcs") == [])
 
     # Waiting.

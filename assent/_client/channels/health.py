@@ -30,7 +30,7 @@ from cluster.features.channels.admin.findings import UNKNOWN, with_findings
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.reports import LOST_RECORDS
+from cluster.features.channels.protocol.reports import DISK_FULL, LOST_RECORDS
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from cluster.process.device_connection import ClientConnection
 from cluster.protocol.roster.roster import Roster
@@ -83,7 +83,11 @@ def health_of(
     wallet: Wallet, roster: Roster, status: Status, coins_sats: Sequence[int] | None
 ) -> ChannelHealth:
     """Return the figures and findings of a status whose certificate is verified."""
-    state, troubles = status.state, dict(status.troubles)
+    # A member with a full disk still takes part in exits, and has a finding of its own.
+    state, troubles = (
+        status.state,
+        {i: "" if text.startswith(DISK_FULL) else text for i, text in status.troubles},
+    )
     group = group_of(wallet, roster).of_epoch(state.epoch)
     views = {hosted.channel: hosted.view for hosted in status.channels if hosted.view is not None}
     seen = [(channel, views.get(channel.id) or ChannelView(channel.id)) for channel in state.channels]

@@ -232,7 +232,9 @@ def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> 
         ability = Ability(Condition.ENDED if has_ended else Condition.OPENING)
     is_stopped = ability.condition is not Condition.READY
     if not info.trouble and (
-        told := [it for it in ability.hindrances if is_stopped or it.code is Limit.REORGANISED]
+        told := [
+            it for it in ability.hindrances if is_stopped or it.code in (Limit.REORGANISED, Limit.DISK_LOW)
+        ]
     ):
         info = replace(info, trouble=told[0].line, trouble_code=told[0].tag or told[0].code.value)
     return replace(

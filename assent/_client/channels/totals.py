@@ -52,8 +52,8 @@ def _wallet_warnings(
         )
     for key, ability in by_id.items():
         for each in (each for each in ability.hindrances if each.code not in skipped):
-            if each.code is Limit.FROZEN:
+            if each.code in (Limit.FROZEN, Limit.DISK_LOW):
                 skipped.add(each.code)
-                yield ChannelWarning(ChannelWarningCode.FROZEN, each.line)
+                yield ChannelWarning(ChannelWarningCode(each.code), each.line)
             else:
                 yield ChannelWarning(ChannelWarningCode(each.code), f"channel {key.hex()[:12]}: {each.line}")

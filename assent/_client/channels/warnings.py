@@ -37,6 +37,7 @@ class ChannelWarningCode(StrEnum):
     DISABLED = "disabled"
     BUSY = "busy"
     FROZEN = "frozen"
+    DISK_LOW = "disk-low"
     HIGH_FEE = "high-fee"
 
 

@@ -24,6 +24,7 @@ _FROM_HOST = {
     ProblemCode.CHANNEL_OPEN_STUCK,
     ProblemCode.CHANNEL_PEER_AWAY,
     ProblemCode.CHANNEL_REORGANISED,
+    ProblemCode.CHANNEL_UPGRADE_WAITS,
 }
 
 

@@ -22,9 +22,12 @@ from cluster.features.channels.admin.figures import (
     spare_for_updates,
 )
 from cluster.features.channels.admin.findings import (
+    CRITICAL,
     HANDED_OVER,
+    INFO,
     NEAR_BLOCKS,
     UNKNOWN,
+    WARNING,
     loss,
     standstill,
     unplaced,
@@ -32,6 +35,7 @@ from cluster.features.channels.admin.findings import (
 )
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.signer.addresses import Link, LinkState
+from cluster.features.channels.signer.disk import Disk
 from cluster.features.channels.signer.handler import ChannelHandler
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.outlook import Outlook
@@ -114,7 +118,11 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
     lacks_policy = not (profile and profile.channel_rules)
     # A host that had the log would have passed it on at once.
     lacks_log = membership.certificate is None and bool(member.hosts.kept.notes) and hearing.has_host()
-    also = *_coin_findings(member, live), *_standstill(member, judge, health, now)
+    also = (
+        *_coin_findings(member, live),
+        *_disk_findings(membership.disk, has_coins=bool(live)),
+        *_standstill(member, judge, health, now),
+    )
     return with_findings(health, lacks_policy=lacks_policy, lacks_log=lacks_log, also=also)
 
 
@@ -128,6 +136,18 @@ def _coin_findings(member: Member, live: list[Channel]) -> Iterator[ChannelFindi
     # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
     if is_lost and not live and (coins is None or not is_small(1_000 * coins.balance_sats)):
         yield UNKNOWN
+
+
+def _disk_findings(disk: Disk, *, has_coins: bool) -> Iterator[ChannelFinding]:
+    if not disk.is_low:
+        return
+    effect = "it only closes channels and claims coins" if disk.is_full else "no new payment can count on it"
+    yield ChannelFinding(
+        "channel-disk-low",
+        INFO if not has_coins else CRITICAL if disk.is_full else WARNING,
+        f"this node's disk has {disk.free_mib:,} MiB free, so {effect}",
+        f"free at least {disk.wanted_mib - disk.free_mib:,} MiB more, but delete nothing in its data directory",
+    )
 
 
 def _standstill(member: Member, judge: Judge, health: ChannelHealth, now: Now) -> Iterator[ChannelFinding]:

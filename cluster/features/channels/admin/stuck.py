@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
+from cluster.errors import one_line
 from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING
 from cluster.features.channels.protocol.abilities import abilities_of
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
+from lightning.log.validator import RULES
 
 __all__ = ["with_abilities"]
 
@@ -35,7 +37,7 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     if any(finding.code in _ABOUT_MEMBERS for finding in health.findings):
         found = [finding for finding in found if finding.code not in _ABOUT_MEMBERS]
         recent = [finding for finding in recent if finding.code not in _ABOUT_MEMBERS]
-    findings = dict.fromkeys((*health.findings, *found))
+    findings = dict.fromkeys((*health.findings, *found, *_of_machines(status, has_channels=bool(live))))
     return replace(
         health,
         abilities=tuple(
@@ -45,6 +47,22 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
         findings=tuple(sorted(findings, key=lambda finding: SEVERITIES.index(finding.severity))),
         recent=tuple(recent),
     )
+
+
+def _of_machines(status: Status, *, has_channels: bool) -> Iterator[ChannelFinding]:
+    severity = WARNING if has_channels else INFO
+    if names := one_line(", ".join(status.low_on_disk)):
+        text = f"little disk space is free on {names}, so payments may stop"
+        yield ChannelFinding("channel-disk-low", severity, text, "run `assent doctor` there, and free space")
+    if not (names := one_line(", ".join(status.upgrade_awaits))):
+        return
+    if status.state.rules >= RULES:
+        text = f"an older release on {names} cannot follow the channels, and holds up any change of members"
+        yield ChannelFinding("channel-upgrade-waits", severity, text, "upgrade Assent there")
+    else:
+        text = f"the channels keep older rules, under which one peer can stop them all, and wait for {names}"
+        do = "upgrade and start Assent there (on a client, run `assent channel list`), or remove an unused device"
+        yield ChannelFinding("channel-upgrade-waits", INFO, text, do)
 
 
 def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:

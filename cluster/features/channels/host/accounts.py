@@ -118,7 +118,7 @@ class Accounts:
         if workers is None or workers.hosted.logged is None or not self._wallet.log.leads:
             return None
         stuck_s, stuck_blocks = self._timeline.waited(listed.channel)
-        silence = self._wallet.members.silence()
+        silence, no_room = self._wallet.members.silence(), self._wallet.members.lacking_room()
         facts = replace(
             _present(workers),
             is_frozen=bool(self._wallet.members.frozen()),
@@ -130,6 +130,7 @@ class Accounts:
             stuck_blocks=stuck_blocks,
             reorganised=self._reorganised(workers.hosted),
             silence=None if silence is None else shown(silence),
+            no_room=None if no_room is None else shown(no_room),
             is_peer_untried=not self._wallet.log.is_working and listed.channel not in self._away,
         )
         return replace(facts, lately=self._lately(workers.hosted, facts))

@@ -62,6 +62,7 @@ class WalletParts:
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""
     wants_upgrade: bool = False
+    upgrade_awaits: Callable[[], tuple[str, ...]] = tuple
     would_pay: Callable[[], bool] = lambda: False
     with_updates: Selection = field(default_factory=lambda: Selection(has_updates))
     on_failed: Callable[[bytes, Htlc, bytes, int], None] = lambda channel, htlc, reason, code: None

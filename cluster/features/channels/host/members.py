@@ -9,7 +9,7 @@ from statistics import median_low
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
+from cluster.features.channels.protocol.reports import DISK_FULL, MAX_DEALERS, Report, Wishes
 from cluster.protocol.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
@@ -114,6 +114,21 @@ class Members:
         frozen = {index: at_ms for index, at_ms in heard.items() if at_ms is not None}
         return frozen if len(frozen) > group.n - group.w else {}
 
+    def low_on_disk(self) -> list[int]:
+        """Return the members that report little free disk."""
+        return [member for member, report in self.reports().items() if report.is_low_on_disk]
+
+    def lacking_room(self) -> Refusal | None:
+        """Return why no payment may start or be accepted, if fewer than w members have room to complete it."""
+        low, w = self.low_on_disk(), self._group.w
+        if not low or len(set(self.awake()).difference(low)) >= w:
+            return None
+        names = ", ".join(map(self.name, low))
+        reason = f"payments in both directions need {w} members with enough free disk"
+        return Refusal(
+            Trouble.DISK_LOW, f"{reason}; free space on {names}, where `assent doctor` says how much"
+        )
+
     def can_certify(self) -> bool:
         """Return True if enough members are there for an entry, if only for a `back` step."""
         return len(self.awake()) >= self._group.w or self.going_last() is not None
@@ -121,6 +136,9 @@ class Members:
     def too_few(self, need: int, present: Iterable[int]) -> Refusal:
         """Return the refusal for a task that needs `need` members and has only those `present`."""
         reports, there = self.reports(), set(present)
+        full = {i for i, report in reports.items() if report.trouble.startswith(DISK_FULL)} - there
+        if full and len(there) + len(full) >= need and (refusal := self.lacking_room()):
+            return Refusal(Trouble.MEMBERS_ASLEEP, refusal.reason)
         absent = [
             self.name(i) + (f" ({reports[i].trouble[:150]})" if i in reports and reports[i].trouble else "")
             for i in range(self._group.n)

@@ -10,6 +10,7 @@ from functools import lru_cache
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.protocol.requests import MAX_AWAITED
 from cluster.protocol.messages.tails import TAIL_REVISION
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
@@ -21,8 +22,9 @@ from lightning.values import Refusal
 class Upgrader:
     """Puts the upgrade into an entry for which no other step waits. It lets a change of members go first."""
 
-    def __init__(self, wallet: WalletParts, *, is_changing: bool) -> None:
-        self._wallet, self._is_changing = wallet, is_changing
+    def __init__(self, wallet: WalletParts, successor: Group | None) -> None:
+        self._wallet, self._successor = wallet, successor
+        wallet.upgrade_awaits = self.awaited
         self._fill_usual, wallet.log.fill = wallet.log.fill, self._fill
 
     def run(self) -> None:
@@ -31,17 +33,19 @@ class Upgrader:
             self._wallet.log.wake()
 
     def awaited(self) -> tuple[str, ...]:
-        """Return the names of the machines for which the upgrade waits."""
+        """Return the names of the machines for which the upgrade waits, or after it, of the older members."""
         wallet = self._wallet
-        if wallet.records.state.rules >= RULES or not wallet.log.leads:
+        if not wallet.log.leads:
             return ()
+        if wallet.records.state.rules >= RULES:
+            return older_members(wallet, self._successor or wallet.group)
         stated = {verdict.member for verdict in self._verdicts()}
         members = (wallet.members.name(i) for i in range(wallet.group.n) if i not in stated)
-        return *members, *self._coordinators(), *self._clients()
+        return (*members, *self._coordinators(), *self._clients())[:MAX_AWAITED]
 
     def _is_due(self) -> bool:
         wallet = self._wallet
-        if wallet.records.state.rules >= RULES or self._is_changing:
+        if wallet.records.state.rules >= RULES or self._successor is not None:
             return False
         return wallet.log.is_working and not self.awaited()
 
@@ -77,6 +81,15 @@ class Upgrader:
         for name, revision in revisions.items():
             if revision < TAIL_REVISION and (revision or not may_skip_silent):
                 yield name
+
+
+def older_members(wallet: WalletParts, group: Group) -> tuple[str, ...]:
+    """Return the names of a group's members that have greeted as a release which cannot follow the log."""
+    context = wallet.context
+    keys = group.members if wallet.records.coming_rules >= RULES else ()
+    return tuple(
+        context.roster.name_of(key) for key in keys if 0 < context.versions.revision(key) < TAIL_REVISION
+    )
 
 
 @lru_cache(maxsize=64)

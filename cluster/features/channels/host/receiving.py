@@ -193,6 +193,8 @@ class Receiver:
     def _safe_lock(self, state: State, parts: Sequence[_Part], tip: int) -> InvoiceLock | None:
         """Return the lock of the invoice that these parts pay, or None if they must fail."""
         wallet = self._wallet
+        if wallet.members.lacking_room() is not None:
+            return None
         least_expiry = tip + blocks_needed(wallet.group) + MARGIN_BLOCKS
         is_unsafe = any(part.htlc.expiry < least_expiry for part in parts) or any(
             wallet.channels[channel_id].is_ending for channel_id in {part.key[0] for part in parts}

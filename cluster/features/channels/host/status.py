@@ -71,6 +71,8 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         or 0,
         book_bits=most_bits(wallet),
         dealers=members.dealers(),
+        low_on_disk=tuple(map(members.name, members.low_on_disk())),
+        upgrade_awaits=wallet.upgrade_awaits(),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
         books=tuple(wallet.unused_books()[:MAX_BOOKS]),

@@ -56,6 +56,7 @@ class Trouble(StrEnum):
     """The peer's commitment would pay a fee that members do not sign."""
     ENTRY_FULL = "channel-entry-full"
     MEMBERS_ASLEEP = "members-asleep"
+    DISK_LOW = "channel-disk-low"
     MEMBER_FAULT = "member-fault"
     PEER_UNREACHABLE = "peer-unreachable"
     PEER_FEATURES = "peer-features"

@@ -103,7 +103,7 @@ class HostedWallet:
         self._aliases = AliasKeeper(self.parts)
         self.announcements = Announcements(self.parts)
         self._recovery = Recovery(self.parts, self.succession, self._notes)
-        self.upgrader = Upgrader(self.parts, is_changing=successor is not None)
+        self.upgrader = Upgrader(self.parts, successor)
         self.handover = HandoverLeader(self.parts, successor)
 
     @property

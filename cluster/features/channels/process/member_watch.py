@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -14,6 +15,7 @@ from cluster.process.party import Party
 from cluster.protocol.machine.parts import RESTART_NEEDED
 
 if TYPE_CHECKING:
+    from cluster.features.channels.process.disk_watch import DiskWatch
     from cluster.features.channels.process.fellow_chain import FellowChain
     from cluster.features.channels.process.member_sockets import MemberSockets
     from cluster.features.channels.process.watch import ChannelWatch
@@ -40,6 +42,7 @@ class MemberWatch:
         self._secret_key, self._chain = secret_key, chain
         self._channels: ChannelHandler | None = None
         self._watch: ChannelWatch | None = None
+        self._disk: DiskWatch | None = None
         self._shared: FellowChain | None = None
         self._sockets: MemberSockets | None = None
 
@@ -79,6 +82,9 @@ class MemberWatch:
         if self._channels is None or self._sockets is None or self._shared is None:
             return
         self._sockets.look()
+        if self._disk is not None:
+            for member in self._channels.members.values():
+                member.membership.disk = self._disk.look(time.monotonic())
         if self._shared.has_answers:
             self._do(self._node.tick)
         members = [(member.membership.wallet, member.claiming) for member in self._channels.members.values()]
@@ -86,13 +92,14 @@ class MemberWatch:
             self._do(self._node.tick)
 
     def _start(self) -> None:
-        from cluster.features.channels.process import fellow_chain, member_sockets
+        from cluster.features.channels.process import disk_watch, fellow_chain, member_sockets
         from cluster.features.channels.process import watch as channel_watch
         from cluster.features.channels.signer.part import channels_of
 
         node, party, stack = self._node, self._party, self._stack
         self._channels = channels_of(node)
         assert self._channels is not None
+        self._disk = disk_watch.DiskWatch(party.datadir.path, party.config.network)
         self._sockets = member_sockets.MemberSockets(node, party.config, self._secret_key, self._do)
         stack.callback(self._sockets.links.close)
         self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)

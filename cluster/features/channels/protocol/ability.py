@@ -51,6 +51,7 @@ class Limit(StrEnum):
     DISABLED = "disabled"
     BUSY = "busy"
     FROZEN = "frozen"
+    DISK_LOW = "disk-low"
     HIGH_FEE = "high-fee"
 
 
@@ -134,6 +135,9 @@ def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
         return Ability(condition)
     main = _main_hindrance(condition, facts)
     hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts, tip))
+    if condition is Condition.READY and facts.no_room is not None:
+        why, _, do = one_line(facts.no_room.reason).partition("; ")
+        return Ability(condition, (Hindrance(Limit.DISK_LOW, why, do), *hindrances))
     if condition is Condition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
     if main is None:

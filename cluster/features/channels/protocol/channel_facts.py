@@ -33,6 +33,7 @@ class ChannelFacts(Value, frozen=True):
         stuck_s, stuck_blocks: for how long it has been opening, closing, or open and not ready.
         reorganised: the height at which the peer took the funding as confirmed, and its other height now, or 0.
         silence: whom to start, if members that count as awake do not answer.
+        no_room: on which members to free disk space, if too few have room.
         is_peer_untried: the peer was connected until the host hung up for lack of members.
         lately: for how many seconds and blocks an opening or a close has had a cause, or a peer that is back has
             not resumed the channel.
@@ -53,6 +54,7 @@ class ChannelFacts(Value, frozen=True):
     stuck_blocks: U32 = 0
     reorganised: tuple[U32, U32] | None = None
     silence: Refused | None = None
+    no_room: Refused | None = None
     is_peer_untried: bool = False
     lately: tuple[U32, U32] | None = None
     scid: Annotated[bytes, Meta(max_length=8)] = b""

@@ -18,6 +18,9 @@ from lightning.views import MAX_FEE_COINS, ChannelView, Claim
 LOST_RECORDS = "this node may have lost records"
 """How the `trouble` in the report of such a member begins."""
 
+DISK_FULL = "its disk is nearly full"
+"""The same for a member that keeps its last free space for exits and claims."""
+
 MAX_DEALERS = 16
 Dealers = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_DEALERS)]
 """The identity keys of the devices that may deal books."""
@@ -85,6 +88,7 @@ class Report(Value, frozen=True):
     dealers: Annotated[Dealers | None, SINCE_14] = None
     book_bits: Annotated[BookBits, SINCE_14] = OLD_MAX_BITS
     offer_rule: Annotated[OfferRule | None, SINCE_14] = None
+    is_low_on_disk: Annotated[bool, SINCE_14] = False
     knows_rules: Annotated[Verdict | None, SINCE_14] = None
     """Its statement that it knows the newest rules, while the log has older ones."""
     coordinators: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=8), SINCE_14] = ()

@@ -56,6 +56,8 @@ AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
 MAX_ENDED = 96
 """For how many channels that have ended a status always has room."""
 
+MAX_AWAITED = 16
+
 MAX_SHOWN = MAX_CHANNELS + MAX_ENDED
 
 
@@ -200,6 +202,10 @@ class Status(Value, frozen=True):
     """Whose books enough members accept, if they have said so."""
     book_bits: Annotated[BookBits | None, SINCE_14] = None
     """The largest book that enough members accept, if they have said so."""
+    low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS), SINCE_14] = ()
+    """The names of the members that report little free disk."""
+    upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED), SINCE_14] = ()
+    """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
     """A host that sends it also takes `AcceptChannels`."""
     in_pieces: bool = False

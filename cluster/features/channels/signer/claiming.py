@@ -196,7 +196,8 @@ class Claiming:
         if outlook is None:
             return OnChainReport()
         is_fresh = self.fresh_sight(now) is not None
-        return outlook.report(is_fresh=is_fresh, states_facts=is_fresh and self._membership.is_ready)
+        is_sure = self._membership.is_ready and not self._membership.is_unstored
+        return outlook.report(is_fresh=is_fresh, states_facts=is_fresh and is_sure)
 
     def view(self, channel_id: bytes) -> ChannelView | None:
         """Return the member's latest view of a channel, fresh or not, or None if it has none."""
@@ -356,7 +357,8 @@ class Claiming:
 
     def apply(self, entry: Body) -> None:
         """Take a new or replayed record of this wallet, after the membership has taken it."""
-        self.past.note(self._membership.state)
+        if not self._membership.is_unstored:  # members that acknowledge its revocations keep these
+            self.past.note(self._membership.state)
         if isinstance(entry, ChannelHtlcsRecord):
             self.past.apply(entry)
         if not isinstance(entry, ChannelTxRecord):

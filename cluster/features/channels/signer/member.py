@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from cluster.features.channels.protocol import hosts, orders
 from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
-from cluster.features.channels.protocol.handover import HandoverOrder
+from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
 from cluster.features.channels.protocol.orders import Done, Order, Reply
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
@@ -33,6 +33,7 @@ from cluster.features.channels.signer.revocations import OUTDATED, keep_proof, o
 from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.features.channels.signer.signing import ChannelSigner
 from cluster.features.channels.signer.stakes import Stakes
+from cluster.features.channels.signer.unstored import UnstoredState
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.types import SignedMessage
@@ -75,6 +76,18 @@ _OfAnyCoordinator = (
 )
 """What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
 
+_NeedingRoom = (
+    orders.AskVerdict
+    | orders.TryProposal
+    | orders.AskAbandon
+    | orders.AskPayment
+    | orders.AskLapsed
+    | hosts.KeepNotes
+    | hosts.KeepAliases
+    | ShowPastHtlcs
+)
+"""What makes a member store or promise something new, besides an entry."""
+
 _ForSigner = (
     orders.AskExitNonce
     | orders.Draft
@@ -105,6 +118,7 @@ class Member:
         self.claiming = Claiming(
             membership, secrets, self._used_coins, lambda: bool(chain.fault), records.find
         )
+        self._unstored = UnstoredState(membership, self.claiming)
         self.retiring = Retiring(membership, self.claiming.past)
         self._failures = FailureCheck(membership, judge, self.claiming)
         self.follower = Follower(membership, secrets, self._check_entry)
@@ -131,6 +145,7 @@ class Member:
         """By channel, the client's request on which this member has approved an exit in this run."""
 
     def _check_entry(self, entry: Entry, now: Now) -> None:
+        self.membership.disk.check_room()
         check_upgrade(self.membership.group, entry, self._maybe_older)
         self.retiring.check(entry)
         self._failures.check(entry, now)
@@ -159,12 +174,13 @@ class Member:
 
     def report(self, turn: Turn) -> Report:
         """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        self._unstored.tick(turn)
         self.hosts.follow(turn)
         self.judging.gate.tick(turn)
         self.claiming.remember(turn)
         self.closes.tick(turn)
         self.stakes.tick(turn)
-        membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
+        membership, on_chain = self.membership, self.claiming.report(turn.now)
         warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
         for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
@@ -185,7 +201,8 @@ class Member:
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),
             unsettled=self.payments.ends.unsettled(),
-            trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
+            trouble=self._trouble(),
+            is_low_on_disk=membership.disk.is_low,
             preimages=self.claiming.preimages_for_log(),
             hosting=self.hosts.account()[1],
             channels_covered=self.judging.gate.channels_covered(),
@@ -197,6 +214,11 @@ class Member:
             dealers=self.judging.dealers(),
             offer_rule=self.judging.offer_rule(),
         )
+
+    def _trouble(self) -> str:
+        if (fault := self.membership.fault()) is not None:
+            return fault.reason
+        return _SUSPENDED if self._is_host_suspended() else self.membership.disk.trouble
 
     def _outdated_warnings(self) -> Iterator[str]:
         for proof in outdating(self.membership):
@@ -222,6 +244,9 @@ class Member:
         if isinstance(order, hosts.ShowHost):
             return self.hosts.show(order, coordinator, turn)
         self._check_host(coordinator)
+        if isinstance(order, _NeedingRoom):
+            self.membership.disk.check_room()
+            self.membership.store_state(turn)
         if isinstance(order, hosts.KeepNotes | hosts.KeepAliases | hosts.AskIdentity):
             return self.hosts.obey(order, turn)
         if isinstance(order, orders.Certified):

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.signer.continuity import Continuity
+from cluster.features.channels.signer.disk import Disk
 from cluster.features.channels.signer.shown_entries import Shown
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity
@@ -30,7 +31,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from lightning.log.certificates import certificate_of, check_ack, check_certified, sign_verdict
 from lightning.log.commitments import point_of_secret
 from lightning.log.deltas import changed
-from lightning.log.events import Acknowledged, Certified, LockOpened
+from lightning.log.events import Acknowledged, Certified, CloseSigned, LockOpened
 from lightning.log.promises import Promises
 from lightning.log.state import ISOLATION_RULES, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
@@ -70,6 +71,9 @@ class Membership:
         """By channel, the proof with the highest number that this member was shown."""
         self.shown: tuple[Shown, ...] = ()
         """The valid entries on top of the certified state that fellows have shown."""
+        self.disk = Disk()
+        self.is_unstored = False
+        """True while the certified state is only in memory, for lack of free disk."""
         self.is_damaged = False
         """True while the state that a start has rebuilt is not the one that its certificate names."""
         self._records = EventRecords()
@@ -219,6 +223,29 @@ class Membership:
         `charge` first gets their size in bytes, and may refuse them.
         """
         self.check_rebuilt(turn)
+        if isinstance(event, Certified) and self.disk.is_full and not self._changes_role(event.state):
+            self._take(event)
+            self.is_unstored = True
+            return
+        # A host could ask for the other events with every state, and they need none to be read back.
+        if isinstance(event, Acknowledged | ExitApproved | LockOpened | CloseSigned):
+            self.store_state(turn)
+        self._write(event, turn, charge)
+
+    def store_state(self, turn: Turn) -> None:
+        """Store the certified state, if it is only in memory."""
+        if self.is_unstored and self.certificate is not None:
+            self._write(Certified(self.state, self.certificate), turn, lambda size: None)
+
+    def _changes_role(self, after: State) -> bool:
+        """Return True for a change of members, or this member's return. Other records rest on such a state."""
+        old, new = (
+            (it.epoch, it.retiring, [each for each in it.returns if each.identity == self.me])
+            for it in (self.state, after)
+        )
+        return old != new
+
+    def _write(self, event: Stored, turn: Turn, charge: Callable[[int], None]) -> None:
         if isinstance(event, LockOpened) and self.state.rules >= ISOLATION_RULES:
             event = replace(event, beneath=None)  # it is the certified state, which the earlier records hold
         records = self._records.write(event, self.promises.nonces, turn.now.wall_ms)
@@ -260,6 +287,10 @@ class Membership:
         """Update the membership from a new or replayed record of this wallet."""
         self.continuity.apply(entry)
         event = self._read(entry)
+        self.is_unstored &= not isinstance(event, Certified)
+        self._take(event)
+
+    def _take(self, event: Stored | None) -> None:
         if isinstance(event, ExitApproved):
             self.exits_approved.add(event.channel)
         elif isinstance(event, PreimageOpened):

@@ -92,7 +92,7 @@ class Judging:
         if self._wallet.context.turn.now.wall_ms // 1_000 >= pending.invoice.expires_s:
             return _INVOICE_EXPIRED
         if not code and len(refusals) <= group.n - group.w:
-            return why_frozen(self._wallet, pending)
+            return why_stopped(self._wallet, pending)
         names = [self._wallet.members.name(i) for i, key in enumerate(group.members) if key in refusals]
         codes = sorted({code for codes in refusals.values() for code in codes})
         reason = f"{', '.join(names) or 'the members'} refused the payment ({', '.join(codes) or code})"
@@ -181,7 +181,13 @@ class Judging:
         return None
 
 
-def why_frozen(wallet: WalletParts, pending: Pending) -> Refused | None:
+def why_stopped(wallet: WalletParts, pending: Pending) -> Refused | None:
+    """Return why a payment gets no further HTLC, if members are frozen or lack free disk."""
+    no_room = wallet.members.lacking_room()
+    return _why_frozen(wallet, pending) if no_room is None else trouble(no_room.tag, no_room.reason)
+
+
+def _why_frozen(wallet: WalletParts, pending: Pending) -> Refused | None:
     """Return the reason to stop a payment if so many members report a freeze that w could not approve it now."""
     frozen = wallet.members.frozen()
     # Reports from before the payment may be from before a thaw. Members that are still frozen give no verdict.

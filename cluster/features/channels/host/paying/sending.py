@@ -11,7 +11,7 @@ from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.attempts import Attempt, Attempts
-from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_frozen
+from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_stopped
 from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, trouble
 from cluster.features.channels.host.paying.planning import Later
@@ -186,8 +186,8 @@ class Sending:
     def _check_time(self, pending: Pending, attempts: Attempts) -> None:
         """Raise Refusal if no further attempt may start. Waiting behind payments that succeed does not count."""
         planning.check_unexpired(self._wallet, attempts.payable)
-        if frozen := why_frozen(self._wallet, pending):
-            raise Refusal(frozen.tag, frozen.reason)
+        if stop := why_stopped(self._wallet, pending):
+            raise Refusal(stop.tag, stop.reason)
         waits = pending.trouble
         if not attempts.rounds and waits is not None and waits.tag != PayTrouble.PEER_AWAY:
             pending.until_ms = max(pending.until_ms, self._freed_at_ms + TRY_FOR_MS)
