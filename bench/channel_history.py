@@ -20,7 +20,7 @@ from cluster.io.storage.witness import Witness
 from cluster.process.config_edit import store_keep_history
 
 RECEIPTS = int(os.environ.get("ASSENT_BENCH_CHANNEL_RECEIPTS", "5000"))
-SINGLES, AT_ONCE, SATS, LIFE_S = 30, 100, 100, 40
+SINGLES, AT_ONCE, SATS, LIFE_S = 30, 100, 100, 60
 
 _TITLE = "Lasting bytes of a payment through a channel"
 
