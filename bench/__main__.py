@@ -30,6 +30,7 @@ PARTS = (
     "routes",
     "channels",
     "channel_growth",
+    "dealing",
     "channel_history",
     "many_channels",
     "oracles",

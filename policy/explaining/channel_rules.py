@@ -155,7 +155,7 @@ IN_THE_LOG = {
     ),
     "policy-channel-book-used-up": Rule(
         "A channel takes a commitment only while its book has the locks for the next one.",
-        "close the channel, and open another with a new book",
+        "replace the channel with `assent channel renew`",
     ),
     "policy-commitment": Rule("The peer signed the commitment that we built, from updates that follow BOLT 2.", _HOST),
     "policy-commitment-first-no-htlcs": Rule("The first commitments have no updates.", _HOST),
