@@ -31,7 +31,9 @@ def separate_caches(party: list[object]) -> None:
         def wrap(function: Callable[..., object]) -> Callable[..., object]:
             if (function.__module__ or "").split(".")[0] not in _OURS:
                 return plain(maxsize, typed)(function)
-            caches: dict[object, Callable[..., object]] = defaultdict(lambda: plain(maxsize, typed)(function))
+            caches: dict[object, Callable[..., object]] = defaultdict(
+                functools.partial(plain(maxsize, typed), function)
+            )
             return functools.wraps(function)(lambda *args, **named: caches[party[0]](*args, **named))
 
         return plain(maxsize) if callable(maxsize) else wrap

@@ -16,6 +16,7 @@ from typing import Any
 from unittest.mock import patch
 
 from worlds.channel_members import HOST
+from worlds.forwarding import send_terms
 from worlds.many_peers import Many
 
 from cluster.features.channels.signer import judging
@@ -36,6 +37,7 @@ def grown(channels: int) -> Any:
     with patch.object(judging, "MAX_VERDICTS_AN_HOUR", channels + 1):
         for _ in range(channels):
             world.add_peer()
+            send_terms(world)
             world.be_paid(world.invoice(MSAT))
     return world
 

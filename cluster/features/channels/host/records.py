@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.protocol.machine.turn import Turn
@@ -171,6 +173,7 @@ class HostRecords:
         self.pending: Entry | None = None
         self.notes: dict[bytes, Note] = {}
         self.notes_taken = 0
+        """How often a note has changed, other than by the nonces that every payment replaces."""
         self.states = StateRecords()
         self._payloads: dict[bytes | str, bytes] = {}
         self._has_gap = False
@@ -206,8 +209,11 @@ class HostRecords:
             case Reached() | StatePiece() as item:
                 self._take_state(item, payload)
             case Note() as note:
+                old = self.notes.get(note.channel)
+                self.notes_taken += old is None or note != replace(
+                    old, exit_lock=note.exit_lock, exit_nonces=note.exit_nonces
+                )
                 self.notes[note.channel], self._payloads[note.channel] = note, payload
-                self.notes_taken += 1
                 self._forget_oldest()
 
     def _take_state(self, item: Reached | StatePiece, payload: bytes) -> None:

@@ -63,6 +63,7 @@ def hold(cluster):
 def test_a_single_payment_takes_four_entries(cluster, monkeypatch, quiet_ms, entries):
     """It takes one more if its HTLC must wait for the answer to a ping."""
     monkeypatch.setattr("cluster.features.channels.host.peers.QUIET_MS", quiet_ms)
+    cluster.wait(lambda: cluster.now.monotonic_ms > 25_000)  # members that have just started make it wait
     cluster.run(ms=1_500)
     before = state(cluster).height
     assert cluster.pay_invoice(cluster.peer_invoice(MSAT)[0]).preimage
