@@ -120,8 +120,7 @@ class HostedWallet:
     @property
     def is_retrying(self) -> bool:
         """True while a worker pauses after a failure."""
-        of_channels = (worker for workers in self._channels.values() for worker in workers.all)
-        return any(worker.trouble is not None for worker in (*self._workers(), *of_channels))
+        return any(worker.trouble is not None for worker in self._workers())
 
     def peers(self) -> dict[bytes, str]:
         """Return the peers with which there may be something to say, and the newest address of each, or ""."""
