@@ -456,7 +456,8 @@ class Cluster(Nodes):
         """Send a request until it is answered, and return the status."""
         status = self._ask(Kind.CHANNEL_REQUEST, Request(asks), request_id, to)
         if status.in_pieces:
-            reader, wallet = StatusReader(), as_in(self.hosted(to).parts.context.roster, self.wallet)
+            asked = self.hosted() if to == HOST else self.hosted(to)
+            reader, wallet = StatusReader(), as_in(asked.parts.context.roster, self.wallet)
             status = reader.begin(wallet, encode(status))
             while isinstance(status, Request):
                 status = reader.add(wallet, encode(self._ask(Kind.CHANNEL_REQUEST, status, None, to)))

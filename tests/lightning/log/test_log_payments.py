@@ -262,7 +262,7 @@ def test_the_state_remembers_a_bounded_number_of_payments(monkeypatch):
 
 
 def test_a_full_wallet_refuses_new_htlcs_and_still_ends_the_old(monkeypatch):
-    world = opened()
+    world = World(2, 3, rules=3).open()
     payment, accept = world.pay(), world.be_offered(world.invoice())
     monkeypatch.setattr(sizes, "MAX_CHARGED_BYTES", 0)
     assert tag_of(world.apply, world.signing(world.add(payment, 1))) == Tag.HTLC_COUNT
