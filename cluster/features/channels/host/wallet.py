@@ -51,7 +51,6 @@ from cluster.features.channels.protocol.requests import (
     CloseChannel,
     FundChannel,
     OpenChannel,
-    Query,
     Request,
     Status,
     TryChannel,
@@ -196,7 +195,7 @@ class HostedWallet:
             elif isinstance(request.asks, OpenChannel):
                 self._recovery.check_not_lost()
                 requests.open_channel(self.parts, request.asks, message)
-            elif not isinstance(request.asks, Query):
+            elif isinstance(request.asks, FundChannel | CancelChannel | CloseChannel):
                 self._carry_out(request.asks, message)
         except Refusal as refusal:
             # Any other coordinator reads the log only now and then, and may not know yet that a channel has coins.
