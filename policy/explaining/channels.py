@@ -35,7 +35,7 @@ _KEYS = (
     ("peer_delay", "the fewest blocks that the peer's coins wait after its forced close, up to 2,016", ""),
     ("our_delay", "the most blocks that our coins wait after our forced close", ""),
     ("reserve", "the most that a peer may make us keep in a channel", ""),
-    ("commitment_rate", "the highest fee rate that we set, and at which a channel opens or pays, up to `100sat/vB`", ""),
+    ("commitment_rate", "the highest fee rate at which a channel opens or pays, up to `100sat/vB`", ""),
     ("exit_rate", "the fee rate at which the wallet's coins must be able to pay every forced close", ""),
     ("close_fee", "the most that we pay for a mutual close", ""),
     ("opened_by", "the clients that may open channels", ""),
