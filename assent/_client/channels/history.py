@@ -9,7 +9,7 @@ from enum import Enum, auto
 from sqlite3 import Connection
 from typing import Any
 
-from assent._client.channels.invoices.locks import delete_locks
+from assent._client.channels.invoice_locks import delete_locks
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.invoices import is_channel_final
 from assent._client.payment_state.ledger import Ledger

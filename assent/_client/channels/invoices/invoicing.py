@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from functools import cache
 
 from assent._client.channels.host_link import refusal_error
-from assent._client.channels.invoices.locks import keep_locks
+from assent._client.channels.invoice_locks import keep_locks
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from assent._client.channels.host_link import ANSWER_S, refusal_error
-from assent._client.channels.invoices.locks import forgotten_invoices
+from assent._client.channels.invoice_locks import forgotten_invoices
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.ledger import Ledger

@@ -69,7 +69,8 @@ class Money:
         wallet = self._wallet
         if isinstance(asks, ConfirmBooked):
             self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
-            return send_news(wallet, message, blank_news(wallet))
+            send_news(wallet, message, blank_news(wallet))
+            return None
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
         elif not isinstance(asks, AskInvoices | AskPayments | CancelInvoices):
