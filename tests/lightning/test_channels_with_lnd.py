@@ -69,12 +69,12 @@ def test_lnd_opens_and_its_htlcs_fail_also_after_a_crash_and_it_closes_together(
     before_sats = world.balance_sats()
     channel = world.accept_from(lnd, SATS, PUSH_SATS)
     txid = channel["funding_txid"]
-    assert lnd.send_htlc(txid, 20_000)["failure"]["code"] == "INVALID_ONION_KEY"
+    assert lnd.send_htlc(txid, 20_000)["failure"]["code"] == "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS"
     world.cluster.stop(COORDINATOR, *world.cluster.nodes, kill=True)
     world.cluster.start(COORDINATOR, *world.cluster.nodes)
     world.called_by(lnd)
     world.until("the channel is active again", lambda: lnd.channel(txid))
-    assert lnd.send_htlc(txid, 10)["failure"]["code"] == "INVALID_ONION_KEY"
+    assert lnd.send_htlc(txid, 10)["failure"]["code"] == "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS"
     world.reaches(channel, phase="open", ours_sats=PUSH_SATS, theirs_sats=SATS - PUSH_SATS)
     lnd.close_channel(txid)
     close = published_close(world, channel)

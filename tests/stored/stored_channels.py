@@ -30,6 +30,8 @@ def sample_of(release):
 class Reopened(Cluster):
     """The machines of a sample, running again. The peer stays away until `meet_peer`."""
 
+    rules = 3
+
     def __init__(self, release):
         sample = self.sample = sample_of(release)
         [wallet] = ClientWallets.of(sample.seats["client"][0]).by_id.values()

@@ -86,6 +86,14 @@ def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
     assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
 
 
+def test_a_channel_of_release_13_takes_the_newest_rules_with_its_open_payments():
+    cluster = Reopened(13)
+    cluster.restart(OTHER)
+    cluster.upgrade()
+    cluster.meet_peer().peer.release()
+    assert cluster.settle_orders(cluster.orders[1])[0].preimage == cluster.sample.sent[1].preimage
+
+
 @pytest.mark.parametrize("release", RELEASES[2:])
 def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(release):
     cluster = Reopened(release)

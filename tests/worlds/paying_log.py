@@ -6,8 +6,9 @@ from worlds.nested import fresh
 
 from lightning.log import queries
 from lightning.log.certificates import sign_payment_verdict
+from lightning.log.failing import failed_parts
 from lightning.log.state import Add, Fail, Payment, Settle
-from lightning.log.steps import Accept, Fact, Pay, Seen, Sign
+from lightning.log.steps import Accept, Fact, FactKind, Pay, Seen, Sign
 from lightning.log.validator import RULES
 from lightning.preimages import hash_of, make_invoice_lock
 from lightning.terms import Htlc
@@ -109,6 +110,11 @@ class Payments:
     def seen_htlc(self, kind, htlc_id=0):
         fact = Fact(self.proposal.channel, kind, htlc_id)
         return Seen(fact, self.verdicts(fact))
+
+    def see_failures(self):
+        """Enter the fact that each HTLC which the peer has failed is gone."""
+        parts = failed_parts(self.state, self.channel)
+        self.commit(*(self.seen_htlc(FactKind.HTLC_GONE, part.id) for part, _ in parts))
 
     # Being paid.
 

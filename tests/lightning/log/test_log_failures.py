@@ -8,7 +8,7 @@ from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from lightning.log import failing, queries, upgrading
 from lightning.log.certificates import sign_verdict
-from lightning.log.steps import FactKind, KnownRules, Upgrade
+from lightning.log.steps import FactKind, KnownRules, Sign, Upgrade
 from lightning.log.tags import Tag
 
 
@@ -30,7 +30,7 @@ def gone_while_live():
 def retry_before_the_fact():
     world, payment = before_revocation()
     revoked = world.peer.revoke()
-    return lambda: world.commit(revoked, world.signing(world.add(payment)))
+    return lambda: world.commit(revoked, Sign(world.channel.id, (world.add(payment),)))
 
 
 def end_before_the_fact():

@@ -51,11 +51,12 @@ def test_a_failed_part_is_open_until_no_commitment_with_it_can_be_mined():
     for stage in (world.receive, world.update):
         stage()
         assert tag_of(world.apply, End(payment)) == Tag.PAYMENT_ENDED
-    world.commit(world.peer.revoke())
+    world.commit(world.peer.revoke(), world.seen_htlc(FactKind.HTLC_GONE))
     world.update(world.add(payment, MSAT + FEE_MSAT))
     world.exchange()
     world.peer_fails(1)
     world.exchange()
+    world.see_failures()
     assert world.end(payment) == End(payment) and our_msat(world) == PUSHED_MSAT
 
 
@@ -124,6 +125,7 @@ def test_updates_that_cross_in_any_order_leave_both_sides_agreed(we_fund):
                 updates.append(Settle(htlc.id) if is_paid else Fail(htlc.id, 0))
             world.update(*updates, before=steps)
     world.exchange()
+    world.see_failures()
     balances, held = world.channel.ours[0].balances, world.state.payments
     open_msat = sum(htlc.msat for htlc in balances.htlcs if htlc.is_ours)
     assert balances.ours_msat == start + gained - open_msat and len(removed) > 5

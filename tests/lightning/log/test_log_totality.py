@@ -99,6 +99,7 @@ def test_a_hostile_entry_about_payments_raises_nothing_but_a_refusal():
     world.exchange()
     world.peer_settles(payment, 1)
     world.exchange()
+    world.see_failures()
     world.end(payment)
     assert len(refusals_of_mutations(world, Random(35), 60)) >= 10
 

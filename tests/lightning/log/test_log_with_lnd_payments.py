@@ -27,6 +27,7 @@ from curve import (
 from frost.locks import make_lock
 from lightning.book import Lock, ProvenLock
 from lightning.log import commitments, queries, sessions
+from lightning.log.failing import failed_parts
 from lightning.log.state import Add, Fail, InvoiceLock, Settle, TheirCommitment
 from lightning.log.steps import Offered, Revoked, Sign, Take
 from lightning.preimages import hash_of, invoice_label
@@ -159,4 +160,5 @@ def test_lnds_payments_pass_the_validator(monkeypatch, name, paid, open_htlcs):
     world = Replay(TRANSCRIPTS / f"{name}.jsonl", monkeypatch).world
     assert [bool(held.preimage) for held in world.state.payments] == paid and not world.state.accepted
     assert len(world.channel.ours[0].balances.htlcs) == open_htlcs
-    assert sum(len(held.parts) for held in world.state.payments) == open_htlcs // 2
+    failed = failed_parts(world.state, world.channel)
+    assert sum(len(held.parts) for held in world.state.payments) - len(failed) == open_htlcs // 2

@@ -78,7 +78,7 @@ def test_the_old_members_keep_the_log_until_an_older_newcomer_is_upgraded():
     world.deal("node3")
     run_older(world, "new", revision=8)
     world.restart("new")
-    assert awaited(world) == ("new",) and not world.state.epoch
+    assert awaited(world) == (world.board(HOST).roster.name_of(world.key("new")),) and not world.state.epoch
     world.exchange()
     run_older(world)
     world.restart("new")
