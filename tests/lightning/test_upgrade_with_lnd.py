@@ -89,8 +89,8 @@ class Upgrade:
                     records.apply(entry.payload)
         return records.state.rules
 
-    def doctor(self, name):
-        return str(self.world.cluster.run(name, "doctor").facts)
+    def told(self, name, command):
+        return str(self.world.cluster.run(name, command).facts)
 
     def close_by_force(self):
         world, channel = self.world, self.channel
@@ -149,10 +149,10 @@ def test_a_channel_of_release_13_takes_the_new_rules_pays_and_punishes_a_state_f
     cluster.upgrade(COORDINATOR, *NODES)
     world.returns_to(lnd, channel)
     upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
-    assert f"wait for {CLIENT}" in upgrade.doctor(COORDINATOR)
+    assert f"wait for {CLIENT}" in upgrade.told(COORDINATOR, "status")
     cluster.upgrade(CLIENT)
     upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
-    assert "channel-upgrade-waits" not in upgrade.doctor(COORDINATOR)
+    assert "channel-upgrade-waits" not in upgrade.told(COORDINATOR, "status")
     lnd.cancel(held)
     assert world.pay(held, "--key", "held").facts["outcome"] == "not_paid"
 
@@ -161,7 +161,7 @@ def test_a_channel_of_release_13_takes_the_new_rules_pays_and_punishes_a_state_f
     assert upgrade.stored_rules() == 4
     monkeypatch.setenv("ASSENT_DISK_RESERVE_MIB", str(2**39))  # justice must work with full disks too
     cluster.start(*NODES)
-    world.until("home has measured its disk", lambda: "channel-disk-low" in upgrade.doctor("home"))
+    world.until("home has measured its disk", lambda: "channel-disk-low" in upgrade.told("home", "doctor"))
     with lnd.stopped():
         shutil.copy(tmp_path / "old.db", lnd.database)
     lnd.close_channel(channel["funding_txid"], force=True)
