@@ -14,7 +14,7 @@ from cluster.io.storage.files import check_private_directory, environment_path, 
 
 __all__ = ["DataDir", "DataDirLock"]
 
-_RETRY_S = 0.05
+_FIRST_RETRY_S, _RETRY_S = 0.005, 0.05
 """The interval between attempts to take a lock that another process holds."""
 
 
@@ -199,14 +199,15 @@ class DataDir:
             descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
             raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
-        deadline = time.monotonic() + patience_s
+        deadline, pause_s = time.monotonic() + patience_s, _FIRST_RETRY_S
         while True:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except OSError:
                 if time.monotonic() < deadline:
                     os.utime(descriptor)
-                    time.sleep(_RETRY_S)
+                    time.sleep(pause_s)
+                    pause_s = min(2 * pause_s, _RETRY_S)
                     continue
                 os.close(descriptor)
                 advice = (
