@@ -35,6 +35,7 @@ class GossipWork:
         self._intake = Intake(self.graph, network, node_id)
         self._allowance = Bucket(PER_SECOND, PER_SECOND, clock())
         self._saved_s = clock()
+        self._partners: list[Connected] = []
 
     @property
     def is_at_rest(self) -> bool:
@@ -48,7 +49,9 @@ class GossipWork:
 
         The host gets from them the announcements of `peers`, the nodes with which it has channels.
         """
-        self._intake.set_sources({known.connection: (known.peer, known.features) for known in partners})
+        if list(partners) != self._partners:
+            self._partners = list(partners)
+            self._intake.set_sources({known.connection: (known.peer, known.features) for known in partners})
         self._intake.peers = peers
         others, now_s = list[PeerEvent](), int(self._wall_clock())
         for event in events:

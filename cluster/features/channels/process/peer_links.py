@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import ipaddress
 import os
+import select
 import socket
 import time
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
 from itertools import count
 
 from chain.connector import Connector, is_onion
@@ -38,7 +40,21 @@ MAX_CALLERS_PER_SOURCE = 8
 
 _CALLS_PER_SECOND, _CALLS_AT_ONCE = 20, 64
 
+_PASS_EVERY_S = 0.25
+
 _numbers = count(1)
+
+
+@dataclass(slots=True)
+class _Steady:
+    """What a pass over all connections has found, if they only wait for input. Until `until_s`, turns reuse it."""
+
+    until_s: float
+    numbers: dict[int, int | None]
+    """The connection of each descriptor, or None for the listener."""
+    poll: select.poll
+    has_dialled: bool = False
+    favoured: tuple[Collection[bytes], list[Connected]] | None = None
 
 
 class PeerLinks:
@@ -64,20 +80,17 @@ class PeerLinks:
         self._open: dict[int, PeerSocket] = {}
         self._ending: dict[PeerSocket, float] = {}
         self._events: list[PeerEvent] = []
+        self._steady: _Steady | None = None
 
     @property
     def is_at_rest(self) -> bool:
         """True if every wanted peer is connected, all is sent, and `pollables` leaves no socket out."""
-        now_s, links = self._clock(), self._open.values()
-        if self._ending or self._events or self._calls.refill(now_s) < 1:
-            return False
-        ready = {link.announced for link in links if link.may_read(now_s) and not link.session.outgoing} - {
-            None
-        }
-        return len(ready) == len(links) and all(wanted.keys() <= ready for wanted in self._wanted)
+        connected = {link.announced for link in self._open.values()}
+        return self._steady is not None and all(wanted.keys() <= connected for wanted in self._wanted)
 
     def listen(self, address: str) -> None:
         """Accept peers at `ADDRESS:PORT` only, or with "" nowhere. Raise OSError if that address cannot be used."""
+        self._steady = None
         if self._listener is not None:
             self._listener.close()
             self._listener = None
@@ -95,16 +108,25 @@ class PeerLinks:
             self._wanted = dict(named), dict(announced)
             peers = (*named, *announced)
             self._dialer.want({it: self._addresses(named.get(it, ""), announced.get(it)) for it in peers})
+        elif self._steady is not None and self._clock() < self._steady.until_s:
+            if self._steady.has_dialled:
+                return
+            self._steady.has_dialled = True
         connected = {link.announced or link.dialled for link in self._open.values()}
         self._dialer.start_due(connected, self._clock())
 
-    def favour(self, partners: Container[bytes]) -> list[Connected]:
+    def favour(self, partners: Collection[bytes]) -> list[Connected]:
         """Let the peers with channels send more than others, and return their open connections."""
+        steady = self._steady
+        if steady is not None and steady.favoured is not None and steady.favoured[0] == partners:
+            return steady.favoured[1]
         favoured = []
         for number, link in self._open.items():
             link.is_partner = link.announced is not None and link.announced in partners
             if link.is_partner and link.announced and link.session.features is not None:
                 favoured.append(Connected(number, link.announced, link.session.features, link.is_direct))
+        if steady is not None:
+            steady.favoured = set(partners), favoured
         return favoured
 
     def carry_out(self, actions: Iterable[PeerAction]) -> None:
@@ -120,12 +142,36 @@ class PeerLinks:
                 self._end(action.connection, None)
         for link in written:
             link.flush()
+            if link.session.outgoing:
+                self._steady = None
 
     def events(self) -> list[PeerEvent]:
         """Do the I/O that is due, and return what the host must know."""
         now_s = self._clock()
         for peer, outcome in self._dialer.finished():
             self._add_dialled(peer, outcome, now_s)
+            self._steady = None
+        if not self._read_ready(now_s):
+            self._pass_over_all(now_s)
+        events, self._events = self._events, []
+        return events
+
+    def _read_ready(self, now_s: float) -> bool:
+        """Read only the connections that have input. Return False if all must be visited instead."""
+        if (steady := self._steady) is None or now_s >= steady.until_s:
+            return False
+        ready = [steady.numbers[descriptor] for descriptor, _ in steady.poll.poll(0)]
+        if None in ready:
+            return False
+        for number in filter(None, ready):
+            link = self._open[number]
+            self._read(number, now_s)
+            if not link.only_waits(now_s):
+                self._steady = None
+        return True
+
+    def _pass_over_all(self, now_s: float) -> None:
+        self._steady = None
         self._accept(now_s)
         for number in tuple(self._open):
             if number in self._open:
@@ -134,11 +180,20 @@ class PeerLinks:
             if link.drain(now_s) or now_s > deadline_s or len(self._ending) > MAX_CALLERS:
                 link.socket.close()
                 del self._ending[link]
-        events, self._events = self._events, []
-        return events
+        is_free = not self._ending and self._calls.refill(now_s) >= 1
+        if is_free and all(link.only_waits(now_s) for link in self._open.values()):
+            numbers = {link.socket.fileno(): number for number, link in self._open.items()}
+            steady = _Steady(
+                now_s + _PASS_EVERY_S, {it: numbers.get(it) for it in self.pollables()}, select.poll()
+            )
+            for descriptor in steady.numbers:
+                steady.poll.register(descriptor, select.POLLIN)
+            self._steady = steady
 
     def pollables(self) -> list[int]:
         """Return the descriptors that `events` would read."""
+        if self._steady is not None:
+            return list(self._steady.numbers)
         now_s = self._clock()
         sockets = [link.socket for link in (*self._open.values(), *self._ending) if link.may_read(now_s)]
         if self._listener is not None and self._calls.refill(now_s) >= 1:
@@ -236,7 +291,7 @@ class PeerLinks:
     def _end(self, number: int, reason: str | None) -> None:
         """End a connection, and tell the host the reason, unless there is none because the host asked for it."""
         link, now_s = self._open.pop(number), self._clock()
-        self._ending[link] = now_s + LINGER_S
+        self._ending[link], self._steady = now_s + LINGER_S, None
         link.drain(now_s)
         if link.announced is not None:
             self._dialer.pause(link.announced, now_s, now_s - link.started_s)

@@ -53,6 +53,10 @@ class PeerSocket:
         """Return True unless the peer has used up its allowance."""
         return self._allowance.refill(now_s) > 0
 
+    def only_waits(self, now_s: float) -> bool:
+        """Return True if the handshake is done, all is sent, and the peer may send more."""
+        return self.announced is not None and not self.session.outgoing and self.may_read(now_s)
+
     def read(self, now_s: float) -> list[Message]:
         """Return the messages that have arrived. Raise WireError if the connection must end."""
         session, messages = self.session, []

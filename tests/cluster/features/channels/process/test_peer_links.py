@@ -115,6 +115,17 @@ def test_both_sides_learn_who_connected_and_the_last_message_precedes_the_end(ne
     assert net.host.events == [ours]
 
 
+def test_a_message_costs_no_read_of_the_other_connections(net, monkeypatch):
+    peers, links, visited = [net.caller(name) for name in "abc"], net.host.links, set()
+    assert links.is_at_rest
+    read = links._read
+    monkeypatch.setattr(links, "_read", lambda number, now_s: (visited.add(number), read(number, now_s)))
+    net.assert_talks(peers[0])
+    assert len(visited) == 1
+    net.raw()
+    net.until(lambda: not links.is_at_rest)
+
+
 def test_calls_are_repeated_with_growing_pauses_until_the_peer_is_up(net):
     peer = net.side("peer")
     net.host.wanted = {peer.id: peer.address}
