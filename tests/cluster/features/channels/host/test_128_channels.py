@@ -1,5 +1,6 @@
 """A wallet of 7 members with all the channels that it can have, whose peers fill them."""
 
+from worlds.bolt_peer import BoltPeer
 from worlds.channel_members import HOST, OTHER
 from worlds.many_peers import Many
 
@@ -10,13 +11,28 @@ from cluster.features.channels.signer.batches import MAX_REPLY_BYTES
 from lightning.values import MAX_CHANNELS, MAX_HTLCS, encode
 
 
+def open_all(world):
+    """Let 128 peers open channels that confirm in one block, and return the peers."""
+    peers = [BoltPeer(world.network) for _ in range(MAX_CHANNELS)]
+    for count, peer in enumerate(peers, 1):
+        world.use(peer)
+        world.connect()
+        peer.open(500_000, 200_000_000)
+        world.wait(lambda count=count: len(world.blocks.mempool) == count)
+    world.mine(6)
+    for peer in peers:
+        peer.confirm()
+    world.wait(lambda: all(peer.is_ready for peer in peers))
+    return peers
+
+
 def test_a_full_wallet_pays_catches_up_its_sleepers_and_exits_without_its_host(monkeypatch):
     monkeypatch.setattr(judging, "MAX_VERDICTS_AN_HOUR", MAX_CHANNELS)
     world = Many(5, 7, books=MAX_CHANNELS)
     world.stop("node5"), world.stop("node6")
     world.run(ms=20_000)
-    *hostile, _ = [world.add_peer(sats=500_000) for _ in range(MAX_CHANNELS)]
-    records, last = world.hosted().parts.records, world.channel_id
+    *hostile, _ = open_all(world)
+    records, last = world.hosted().parts.records, world.channel.id
     assert world.request_open().refused.tag == Trouble.TOO_MANY
     world.channel_id = last
     for peer in hostile:
