@@ -16,7 +16,7 @@ from pathlib import Path
 from types import TracebackType
 
 from cluster.errors import StateError, StorageFault
-from cluster.io.storage.copying import keep_copy, remove_with_logs
+from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import check_private_file, move
 from cluster.io.storage.verifying import (
     PendingVerification,
@@ -164,7 +164,9 @@ class Store:
             version = _checked_version(path, connection, migrations)
             _claim(path, connection)
             if version < SCHEMA_VERSION:
-                _migrate(path, connection, version, migrations)
+                from cluster.io.storage.migrating import migrate
+
+                migrate(path, connection, version, SCHEMA_VERSION, migrations)
             _check_layout(path, connection)
             witness = Witness(path)
         except (sqlite3.Error, UnicodeError) as error:
@@ -402,22 +404,6 @@ def _checked_version(path: Path, connection: sqlite3.Connection, migrations: Map
             code="unsupported-version",
         )
     return version
-
-
-def _migrate(
-    path: Path, connection: sqlite3.Connection, from_version: int, migrations: Mapping[int, Migration]
-) -> None:
-    """Back up the database, then migrate it to the current schema in one transaction."""
-    keep_copy(path, connection, from_version)
-    connection.execute("BEGIN EXCLUSIVE")
-    try:
-        for version in range(from_version, SCHEMA_VERSION):
-            migrations[version](connection)
-        connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
-        connection.execute("COMMIT")
-    except BaseException:
-        connection.rollback()
-        raise
 
 
 def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
