@@ -77,7 +77,7 @@ def test_coins_without_the_reserve_get_no_plan_but_the_move(saver, typed):
 def test_a_person_confirms_after_the_trial_and_a_script_with_the_passphrase(saver, typed, monkeypatch):
     saver.earn(saver.cluster.wallet, 20 * SATS)
     with monkeypatch.context() as patch:
-        patch.setattr("assent.cli.channel.opening.is_started_by_hand", lambda: True)
+        patch.setattr("assent.cli.channel.funding.is_started_by_hand", lambda: True)
         assert not typed(sats=17 * SATS, fails=4)
     assert typed() == ["passphrase"]
 

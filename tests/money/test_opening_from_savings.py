@@ -104,8 +104,8 @@ def test_a_move_conflicts_with_the_withdrawn_one_before_it(saver):
 
 
 def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeypatch):
-    monkeypatch.setattr("assent.cli.channel.opening.is_started_by_hand", lambda: True)
-    monkeypatch.setattr("assent.cli.channel.opening.confirmed_by_user", lambda question: answers.pop())
+    monkeypatch.setattr("assent.cli.channel.funding.is_started_by_hand", lambda: True)
+    monkeypatch.setattr("assent.cli.channel.funding.confirmed_by_user", lambda question: answers.pop())
     words, answers = ("channel", *saver.opening("--fee", "2sat/vB", "--wait", "0s"), *PASS), [False]
     saver.earn(saver.cluster.wallet, *5 * [20_000])
     saver.printed(*words, "--yes", fails=9)
@@ -121,8 +121,8 @@ def test_without_consent_nothing_moves_and_the_named_sum_suffices(saver, monkeyp
 
 
 def test_a_yes_at_the_terminal_moves_from_the_default_wallet(saver, monkeypatch):
-    monkeypatch.setattr("assent.cli.channel.opening.is_started_by_hand", lambda: True)
-    monkeypatch.setattr("assent.cli.channel.opening.confirmed_by_user", lambda question: True)
+    monkeypatch.setattr("assent.cli.channel.funding.is_started_by_hand", lambda: True)
+    monkeypatch.setattr("assent.cli.channel.funding.confirmed_by_user", lambda question: True)
     saver.printed("channel", *saver.opening("--wait", "0s"), *PASS, fails=5)
     assert len(moves(saver)) == 1
 

@@ -143,7 +143,7 @@ def allowed_bits(status: Status, size: BookSize) -> int:
 def check_can_deal(
     client: ClientSession, link: HostLink, status: Status, size: BookSize, count: int = 1
 ) -> None:
-    """Raise ClusterError unless the members allow books of this size, and this device's disk has room for them."""
+    """Raise ClusterError unless the members allow books of this size, and they fit on this device's disk."""
     bits = allowed_bits(status, size)
     if (count := count - len(_unsent(client, link, status, bits))) > 0:
         check_disk(BookCopies(client.party.datadir, link.wallet.wallet_id).made_directory(), bits, count)

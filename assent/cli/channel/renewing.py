@@ -41,7 +41,7 @@ def renew(
     """Open a successor with the same peer, and then close the channel. This resizes it, or gives it a new book.
 
     AMOUNT and the book's size are by default those of the old channel. For a while both exist, so the successor needs
-    its own coins and room under the caps. If the peer is to fund it, this prints the command for the peer's owner.
+    its own coins, and both count against the caps. If the peer funds it, this prints the peer's command.
 
     The old channel closes once the new one works, and no open invoice or payment needs it. Repeat the command until it
     succeeds: it never opens a second successor. The fee rate is for the funding and the close.

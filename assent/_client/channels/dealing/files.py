@@ -81,7 +81,7 @@ def opened_book(path: Path, network: str, key: bytes, spool: Path | None = None)
 
 
 def check_disk(directory: Path, bits: int, count: int = 1, *, keeps_spare: bool = True) -> None:
-    """Raise StateError unless these books fit. With `keeps_spare`, they must leave room for a node's records."""
+    """Raise StateError unless these books fit. With `keeps_spare`, they must leave space for a node's records."""
     _remove_unfinished(directory)
     needed = count * (MAX_HEAD_SIZE + file_bytes(bits)) + (spare_bytes(bits) if keeps_spare else 0)
     if (free := shutil.disk_usage(directory).free) < needed:
