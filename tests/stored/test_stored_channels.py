@@ -26,7 +26,7 @@ RELEASES = range(10, RELEASE + 1)
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_machine_has_the_stored_state_and_two_members_exit_without_the_host(release):
     cluster = Reopened(release)
-    members = (cluster.member(name).follower.log().state for name in cluster.node_names)
+    members = (cluster.member(name).membership.state for name in cluster.node_names)
     for state in (cluster.status().state, *members):
         assert encode(state) == cluster.sample.state
         assert state_hash(cluster.group, state) == cluster.sample.state_hash

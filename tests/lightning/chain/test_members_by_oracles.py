@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster
 
+from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.protocol.messages.blocks import BlockQuery, ProofsAnswer, ProofsQuery
 from lightning.views import Ending
 
@@ -51,6 +52,17 @@ def test_it_is_needed_for_an_opening_a_payment_in_and_justice_without_the_host(w
     world.wait(lambda: len(world.blocks.mempool) == 2)
     world.mine()
     assert world.balance_sats() - before_sats > 985_000
+
+
+def test_it_states_that_a_failed_htlc_is_gone(world):
+    world.open()
+    world.peer.network.is_holding = True
+    order = world.order(world.peer_invoice(20_000_000)[0])
+    world.ask_news(PayInvoices((order[1],)))
+    world.wait(lambda: world.peer.network.held)
+    world.ask_news(PayInvoices((order[1],), are_withdrawn=True))
+    world.peer.release(fail=True)
+    assert not world.settle_orders(order)[0].sent_msat
 
 
 def test_it_follows_a_reorganisation_and_reads_nothing_twice_after_a_restart(world):
