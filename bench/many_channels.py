@@ -34,7 +34,12 @@ def separate_caches(party: list[object]) -> None:
             caches: dict[object, Callable[..., object]] = defaultdict(
                 functools.partial(plain(maxsize, typed), function)
             )
-            return functools.wraps(function)(lambda *args, **named: caches[party[0]](*args, **named))
+
+            @functools.wraps(function)
+            def cached(*args: object, **named: object) -> object:
+                return caches[party[0]](*args, **named)
+
+            return cached
 
         return plain(maxsize) if callable(maxsize) else wrap
 

@@ -107,7 +107,7 @@ def test_a_small_payment_avoids_a_channel_that_is_full_of_dust(world):
     state = replace(world.state, channels=(full, other), payments=(Paying(None, parts=parts),))
 
     def choice(msat, *channels):
-        return [hop.channel_id for hop in sending._Room(state, channels, True).hops_for(msat)]
+        return [hop.channel_id for hop in sending._Room(state, lambda: channels, True).hops_for(msat)]
 
     assert choice(1_000, full, other) == [other.id]
     assert (choice(3_000_000, full, other), choice(1_000, full)) == ([full.id, other.id], [full.id])
