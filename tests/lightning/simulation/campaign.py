@@ -1,4 +1,4 @@
-"""`make simulate-channels SEEDS=1-1000`: run seeds in several processes, and list those that lose money.
+"""`make simulate-channels SEEDS=1-1000`: run seeds in several processes, and list those that lose money or stall.
 
 `SEEDS=7` prints the story of one seed.
 """

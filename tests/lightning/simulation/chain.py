@@ -8,8 +8,12 @@ from worlds.bitcoin_rules import core_accepts
 
 from lightning.bolt3.tx import Output, Tx
 from lightning.sightings import Mined
+from tests.lightning.simulation.mempool import Mempool
 
 _NO_RELATIVE_LOCK, _FINAL, _FIRST_TIMESTAMP = 1 << 31, 0xFFFFFFFF, 500_000_000
+
+FEERATES, MAX_MIN_FEERATE = (253, 1_000, 2_000, 4_000, 6_000), 3_000
+"""In sat per 1,000 weight. Half of a run's smallest HTLC above dust still pays that minimum for its claim."""
 
 
 class Coin(NamedTuple):
@@ -29,10 +33,14 @@ def _is_signed(tx, spent):
 
 
 class Chain:
-    """`version` changes with every block. `outputs` has those of all transactions ever seen, by outpoint."""
+    """`version` changes with every block. `outputs` has those of all transactions ever seen, by outpoint.
+
+    `feerate` is that of the recent blocks, and `feerates` has it by txid for when each was first offered.
+    """
 
     def __init__(self, tip, confirmed=()):
-        self.tip, self.version, self.mempool, self.outputs = tip, 0, {}, {}
+        self.tip, self.version, self.mempool, self.outputs = tip, 0, Mempool(self), {}
+        self.feerate, self.feerates = 1_000, {}
         self._replay(confirmed)
 
     def give(self, tx):
@@ -43,18 +51,14 @@ class Chain:
     def spender(self, outpoint):
         return next((each for each in self.confirmed if outpoint in each.mined.spends), None)
 
-    def offer(self, tx):
-        """Take a member's transaction unless a rival pays as much. Return True if it is new to the mempool."""
-        txid, spends = tx.txid(), {spend.outpoint for spend in tx.inputs}
-        if txid in self.mempool or any(o not in self.unspent and o[0] not in self.mempool for o in spends):
-            return False
-        assert self.is_valid(tx), f"a member broadcast the invalid transaction {tx.to_bytes().hex()}"
-        rivals = [key for key, old in self.mempool.items() if spends & {s.outpoint for s in old.inputs}]
-        if rivals and self._fee_sats(tx) <= sum(self._fee_sats(self.mempool[key]) for key in rivals):
-            return False
-        self.mempool = {key: old for key, old in self.mempool.items() if key not in rivals} | {txid: tx}
+    def change_fees(self, random):
+        """Draw the blocks' rate, and a lower one as the mempool's minimum. Return True if that evicts anything."""
+        self.feerate = random.choice(FEERATES)
+        return self.mempool.set_minimum(min(MAX_MIN_FEERATE, self.feerate * random.choice((0, 2, 3, 3)) // 4))
+
+    def note_offer(self, tx):
+        self.feerates.setdefault(txid := tx.txid(), self.feerate)
         self.outputs |= {(txid, vout): output for vout, output in enumerate(tx.outputs)}
-        return True
 
     def mine(self, height, first=(), *, takes_mempool=True):
         """Mine up to `height`, and return what that block has: the valid ones of `first`, then of the mempool."""
@@ -63,9 +67,7 @@ class Chain:
         for tx in (*first, *(self.mempool.values() if takes_mempool else ())):
             if self._may_confirm(tx):
                 self._confirm(height, tx)
-        waiting, self.mempool = () if takes_mempool else self.mempool.values(), {}
-        for tx in waiting:
-            self.offer(tx)
+        self.mempool.restore(() if takes_mempool else self.mempool.values())
         return self.confirmed[before:]
 
     def undo(self, depth):
@@ -77,7 +79,7 @@ class Chain:
 
     def is_valid(self, tx):
         spent = tuple(self.outputs[spend.outpoint] for spend in tx.inputs)
-        return self._fee_sats(tx) >= 0 and _is_signed(replace(tx, spent=()), spent)
+        return self.fee_sats(tx) >= 0 and _is_signed(replace(tx, spent=()), spent)
 
     def _may_confirm(self, tx):
         coins = [self.unspent.get(spend.outpoint) for spend in tx.inputs]
@@ -90,7 +92,7 @@ class Chain:
         is_mature = all(coin.height + delay <= self.tip for coin, delay in zip(coins, delays, strict=True))
         return is_mature and self.is_valid(tx)
 
-    def _fee_sats(self, tx):
+    def fee_sats(self, tx):
         spent_sats = sum(self.outputs[spend.outpoint].sats for spend in tx.inputs)
         return spent_sats - sum(output.sats for output in tx.outputs)
 

@@ -12,8 +12,19 @@ from lightning.book import Purpose
 from lightning.log import mutual, queries, sessions, updates, validator
 from lightning.log.certificates import certificate_of, sign_ack, sign_verdict
 from lightning.log.opening import first_balances
-from lightning.log.state import State
-from lightning.log.steps import End, Entry, NamedSigners, Offered, Rename, Revoked, Sign, Take
+from lightning.log.state import ISOLATION_RULES, State
+from lightning.log.steps import (
+    End,
+    Entry,
+    KnownRules,
+    NamedSigners,
+    Offered,
+    Rename,
+    Revoked,
+    Sign,
+    Take,
+    Upgrade,
+)
 from lightning.signing import combine_funding
 from lightning.values import Refusal
 from tests.lightning.simulation import peer
@@ -33,17 +44,24 @@ class Proposed(NamedTuple):
 
 
 class Host:
-    """`circle` has the honest members that it works with. The others hear nothing unless it needs them."""
+    """`circle` has the honest members that it works with. The others hear nothing unless it needs them.
+
+    `upgrades_in` counts the entries that it builds until it moves the log to version 4.
+    """
 
     def __init__(self, run, state, certificate):
         self.run, self.members, self.loot, self.group = run, run.members, run.loot, run.members.group
-        self.state, self.certificate, self.channel_id = state, certificate, run.start.channel_id
-        self.circle, self.needs_signers = list(run.members.honest), True
+        self.state, self.certificate = state, certificate
+        self.circle, self.upgrades_in = list(run.members.honest), 0
         self._acked, self._told, self._exit_nonces = {}, {}, {}
 
     @property
+    def link(self):
+        return self.run.link
+
+    @property
     def channel(self):
-        if (channel := self.state.channel(self.channel_id)) is None:
+        if (channel := self.state.channel(self.link.id)) is None:
             raise Stopped("the channel has left the log")
         return channel
 
@@ -55,7 +73,8 @@ class Host:
         """Note that a member has restarted, and so lost its nonces."""
         self._acked.pop(member, None)
         self._told.pop(member, None)
-        self.needs_signers = True
+        for link in self.run.links:
+            link.needs_signers = True
 
     # Orders.
 
@@ -135,6 +154,8 @@ class Host:
             raise Stopped(f"entry {proposed.entry.height} has no certificate")
         self.state = proposed.state
         self.certificate = certificate_of(self.group, proposed.entry, self.state, proposed.acks.values())
+        for link in self.run.links:
+            link.channel = self.state.channel(link.id) or link.channel
         for step in proposed.entry.steps:
             if isinstance(step, End) and not step.sent_msat and step.preimage is None:
                 self.run.outside.failed.add(step.payment.id)
@@ -144,11 +165,11 @@ class Host:
         """Certify an entry, and collect the signatures and the secret that it releases."""
         kinds = {type(step) for step in steps}
         if (
-            self.needs_signers
+            self.link.needs_signers
             and kinds.isdisjoint({Take, Rename})
-            and self.after(steps).channel(self.channel_id)
+            and self.after(steps).channel(self.link.id)
         ):
-            steps, self.needs_signers = [*steps, Rename(self.channel_id, self.named())], False
+            steps, self.link.needs_signers = [*steps, Rename(self.link.id, self.named())], False
         self.certify(self.propose(steps))
         if Take in kinds:
             self.ask_secret(self.circle)
@@ -157,11 +178,15 @@ class Host:
 
     def build(self, theirs=None, ours=(), extra=(), *, revokes=True):
         """Return the steps of an entry with the peer's updates, ours, and all that is due."""
-        if (theirs is not None or self.channel.acked or self.channel.signed) and self.needs_signers:
+        self.upgrades_in -= 1
+        if self.upgrades_in == 0 and self.state.rules < ISOLATION_RULES:
+            self.certify(self.propose([self.upgrading()]))
+            self.run.note("upgrades")
+        if (theirs is not None or self.channel.acked or self.channel.signed) and self.link.needs_signers:
             self.commit([])
         steps, channel = [], self.channel
         if revokes and len(channel.theirs) == 2:
-            number, keys = channel.theirs[0].number, self.run.peer
+            number, keys = channel.theirs[0].number, self.link.peer
             steps.append(Revoked(channel.id, keys.secret(number), keys.point(number + 2)))
         steps += extra
         if theirs is not None or self.after(steps).channel(channel.id).acked:
@@ -169,7 +194,7 @@ class Host:
         channel = self.after(steps).channel(channel.id)
         if ours or (channel.taken and len(channel.theirs) == 1):
             steps.append(
-                Sign(channel.id, tuple(ours), None if channel.their_next_point else self.run.peer.point(1))
+                Sign(channel.id, tuple(ours), None if channel.their_next_point else self.link.peer.point(1))
             )
         return steps
 
@@ -183,20 +208,25 @@ class Host:
                 raise Stopped("the channel takes no updates")
             self.advance()
 
+    def upgrading(self):
+        """Return the step to version 4."""
+        stated = (self.members.member(i).knows_rules for i in self.members.honest)
+        return Upgrade(ISOLATION_RULES, (*stated, *self.false_verdicts(KnownRules(ISOLATION_RULES))))
+
     def false_verdicts(self, subject):
         return [sign_verdict(self.group, subject, i, self.members.signer(i)) for i in self.loot.shares]
 
     def named(self, number=None):
         number = self.channel.next_signers.exit_lock.number + 1 if number is None else number
-        return NamedSigners(self.signers, self.run.start.book.proven(Purpose.EXIT, number))
+        return NamedSigners(self.signers, self.link.book.proven(Purpose.EXIT, number))
 
     # Signatures.
 
     def take(self, theirs, before):
         """Return a `take` that is pre-signed. It asks for the same nonces again if a rival has used them."""
         group, state, random = self.group, self.after(before), self.run.random
-        channel, own = state.channel(self.channel_id), {i: self.loot.signer(i) for i in self.loot.shares}
-        named, index, self.needs_signers = channel.next_signers, channel.proposal.index, True
+        channel, own = state.channel(self.link.id), {i: self.loot.signer(i) for i in self.loot.shares}
+        named, index, self.link.needs_signers = channel.next_signers, channel.proposal.index, True
         nonces = self._of_signers(
             named.ids,
             orders.AskExitNonce(channel.id, named.exit_lock.number),
@@ -216,14 +246,14 @@ class Host:
         )
         step = Take(offered, self._combine(channel, session, nonces, parts)[0], self.named())
         taken = self.after((*before, step)).channel(channel.id)
-        self.loot.ours.append((taken, taken.ours[-1]))
-        self.needs_signers = False
+        self.link.ours.append((taken, taken.ours[-1]))
+        self.link.needs_signers = False
         return step
 
     def _offer(self, channel, theirs, sums):
-        keys, number = self.run.peer, queries.next_number(channel)
+        keys, number = self.link.peer, queries.next_number(channel)
         lock, nonce = (
-            self.run.start.book.proven(Purpose.SECRET, number),
+            self.link.book.proven(Purpose.SECRET, number),
             keys.nonce(self.run.random.randbytes(32)),
         )
         balances = first_balances(channel.proposal)
@@ -259,7 +289,7 @@ class Host:
 
     def _sign_theirs(self):
         group, channel, ids, place = self.group, self.channel, self.signers, Place.THEIR_COMMITMENT
-        number, nonce = channel.theirs[-1].number, self.run.peer.nonce(self.run.random.randbytes(32))
+        number, nonce = channel.theirs[-1].number, self.link.peer.nonce(self.run.random.randbytes(32))
         built = sessions.their_commitment(channel, number)
         nonces, sums, own = self._nonces(channel, place, ids, len(built.htlcs))
         session = sessions.their_session(group, channel, number, ids, sums, nonce.pubnonce)
@@ -269,12 +299,12 @@ class Host:
             ids, order, "psigs", lambda i: own[i].sign(group, channel.id, place, funding, nonces, tasks)
         )
         psig, signatures = self._combine(channel, funding, nonces, parts, tasks)
-        signature = funding.signature(psig, self.run.peer.cosign(nonce, funding.our_nonce, built.digest))
-        self.loot.theirs.append(Theirs(built, built.tx.witnessed((signature,)), signatures))
+        signature = funding.signature(psig, self.link.peer.cosign(nonce, funding.our_nonce, built.digest))
+        self.link.theirs.append(Theirs(built, built.tx.witnessed((signature,)), signatures))
 
     def sign_close(self, channel, ids, *, tells=True):
         """Get the peer's offer to close signed, at the balances of this version of the channel."""
-        group, keys, place = self.group, self.run.peer, Place.CLOSEE
+        group, keys, place = self.group, self.link.peer, Place.CLOSEE
         nonce = keys.nonce(self.run.random.randbytes(32))
         offer = mutual.Offer(500, 0, peer.SCRIPT, True, nonce.pubnonce, bytes(32))
         try:
@@ -291,7 +321,7 @@ class Host:
             lambda i: own[i].sign(group, channel.id, place, session.funding, nonces, (), psig),
             tells=tells,
         )
-        self.loot.closes.append(
+        self.link.closes.append(
             session.signed(self._combine(channel, session.funding, nonces, parts)[0], psig)
         )
 
@@ -305,7 +335,7 @@ class Host:
         """Ask for the secret of the commitment before our newest, or of `ours`, until it has enough openings."""
         with suppress(StopIteration):
             number = self.channel.ours[-1].number - 1 if ours is None else ours.number
-            channel, ours = next(pair for pair in self.loot.ours if pair[1].number == number)
+            channel, ours = next(pair for pair in self.link.ours if pair[1].number == number)
             for i in members:
                 if not self.loot.secret(channel, ours) and (
                     reply := self.ask(i, orders.AskSecret(channel.id, number))
@@ -314,7 +344,7 @@ class Host:
 
     def ask_exits(self, members, request=None, shown=None, *, tells=False):
         for i in members:
-            if reply := self.ask(i, orders.AskExit(self.channel_id, request, shown), tells=tells):
+            if reply := self.ask(i, orders.AskExit(self.link.id, request, shown), tells=tells):
                 self.loot.note_opening(reply.commitment.signers.exit_lock.data, i, reply.point)
                 self.run.note("exit openings", f"member {i}, commitment {reply.commitment.number}")
 

@@ -30,7 +30,7 @@ class Liar:
 
     def join(self, present):
         """Greet the members with a false height, ask for an exit lock, and show rival entries and an old state."""
-        run, channel_id = self.run, self.run.start.channel_id
+        run, channel_id = self.run, self.random.choice(self.run.links).id
         self._answered.clear()
         for sender in self.loot.shares:
             for i in present:
@@ -93,8 +93,15 @@ class Liar:
                 self.loot.note_opening(locks[payment_hash], opening.verdict.member, opening.point)
         if summary.claims and self._answered[sender, to] < MAX_SUMMARIES:
             self._answered[sender, to] += 1
-            factor = self.random.choice((1, 2, 40))
-            claims = tuple(replace(claim, fee_sats=claim.fee_sats * factor) for claim in summary.claims)
+            factor = self.random.choice((1, 2, 40, 40))
+            # The fee stays within what the output can pay.
+            claims = tuple(
+                replace(
+                    claim,
+                    fee_sats=min(claim.fee_sats * factor, 7_000 if claim.kind.is_about_htlcs else 50_000),
+                )
+                for claim in summary.claims
+            )
             self._send(to, sender, Summary(summary.height, True, claims=claims))
 
     def _lie(self, me, order):
@@ -102,7 +109,8 @@ class Liar:
         if self.random.random() < 0.3:
             return None
         if isinstance(order, orders.AskExit):
-            return orders.ExitOpening(self.loot.ours[-1][1], self.run.peer.point(0))
+            link = next(link for link in self.run.links if link.id == order.channel)
+            return orders.ExitOpening(link.ours[-1][1], link.peer.point(0))
         claim, entropy = order.claim, self.random.randbytes(32)
         if isinstance(order, orders.SignClaim):
             return orders.ClaimParts((entropy,) * claim.inputs, entropy)

@@ -23,11 +23,11 @@ class Theirs(NamedTuple):
 
 
 class Loot:
-    """`ours` has each pre-signed commitment with its channel. `openings` is by a lock's point, and then by member."""
+    """`openings` is by a lock's point, and then by member."""
 
     def __init__(self, group):
         self.group, self.shares = group, {}
-        self.ours, self.theirs, self.closes, self.invoices = [], [], [], []
+        self.invoices = []
         self.openings, self.preimages, self._unlocked = defaultdict(dict), {}, {}
 
     def with_shares(self, shares):
@@ -61,9 +61,9 @@ class Loot:
         """Return the revocation secret of one of our commitments, or None."""
         return self._unlock(channel, Purpose.SECRET, Lock(ours.number, ours.secret_lock))
 
-    def exits(self):
+    def exits(self, link):
         """Yield each of our commitments that it can publish, signed, and whether it has the revocation secret."""
-        for channel, ours in self.ours:
+        for channel, ours in link.ours:
             if secret := self._unlock(channel, Purpose.EXIT, ours.signers.exit_lock):
                 yield sessions.exit_tx(self.group, channel, ours, secret), bool(self.secret(channel, ours))
 

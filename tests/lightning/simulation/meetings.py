@@ -25,7 +25,7 @@ class Meeting:
         if is_pending or self._has_work():
             self._talk(members.now.monotonic_ms + SPREAD_MS * is_pending)
         has_sent = self._broadcast()
-        if any(members.refused[i] for i in self.present) and self._has_work():
+        if any(members.backends[i].refused for i in self.present) and self._has_work():
             self._talk(0)
             has_sent |= self._broadcast()
         return has_sent or members.has_news
@@ -78,11 +78,9 @@ class Meeting:
         return idle_ms < GIVE_UP_MS and (len(heights) > 1 or any(map(self._has_duty, members)))
 
     def _has_duty(self, member):
-        claiming, channel_id = member.claiming, self.members.run.start.channel_id
-        is_open = member.membership.state.channel(channel_id) and not claiming.has_commitment(channel_id)
-        return bool(
-            claiming.report(self.members.now).claims or (is_open and member.exits.is_wanted(channel_id))
-        )
+        claiming, channels = member.claiming, member.membership.state.channels
+        still_open = (channel.id for channel in channels if not claiming.has_commitment(channel.id))
+        return bool(claiming.report(self.members.now).claims) or any(map(member.exits.is_wanted, still_open))
 
     def _awaits_preimage(self, member):
         expiries = {

@@ -2,12 +2,12 @@
 
 from collections import deque
 
-from msgspec.structs import replace
 from worlds.channel_members import HOST, Nodes
+from worlds.deleted_history import delete_history
+from worlds.kept_duties import check_kept
 from worlds.watch import Watch
 from worlds.world import Seat
 
-from cluster.features.channels.process.watch import _note_refusals
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import Orders
 from cluster.features.channels.protocol.reports import Replies
@@ -17,14 +17,10 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import MessageSigner, SignedMessage, stored_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import Anchored
-from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
 from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from cluster.signer.peers.heads import OBJECTION_MS
-from lightning.publishing import unconfirmed
-from lightning.sightings import Sight, Trace, WalletCoin, advance
 from lightning.values import decode, encode
-from policy.judging.facts import CoinFacts
-from taproot import OutPoint
+from tests.lightning.simulation.backend import Backend
 
 DAY_MS = 86_400_000
 
@@ -46,7 +42,7 @@ class Members(Nodes):
         }
         self.commits = {i: list(start.commits.get(i, ())) for i in honest}
         self.asleep, self.crash_in, self.wire, self.has_news = set(), 0, deque(), False
-        self.refused, self._seen, self.claims = {}, {}, {}
+        self.backends, self.claims = {}, {}
         """The kind of each claim that a member has broadcast, by txid."""
 
     def member(self, i):
@@ -94,8 +90,7 @@ class Members(Nodes):
         self.answer(name, ClockConfirmed())
         # No coordinator answers, so greetings and rollback queries would only cost time.
         self.node(name)._hello_at_ms = self.node(name).heads._query.asked_ms = 2**62
-        self._seen.pop(i, None)
-        self.refused[i] = {}
+        self.backends[i] = Backend(self.run.chain, self.run.start.paths, self.run.overhear)
         self.crash_in = crash_in
         self.run.booted(i)
 
@@ -107,6 +102,19 @@ class Members(Nodes):
         self.boot(i)
         assert self.node(name).heads.quarantine is not None, "the anchor did not show the rollback"
         self.answer(name, QuarantineEnded())
+
+    def delete_history(self, i):
+        """Let a member delete all that it may, and start it from what is left."""
+        self.crash_in = 0
+        deleted = len(delete_history(self, self.node_names[i]))
+        self.run.note("deletions of history", f"member {i}, {deleted} records")
+        self.run.counts["records deleted"] += deleted
+        self.commits[i] = self.commits[i][-1:]
+        self.boot(i)
+
+    def _compare_duties(self, i):
+        check_kept(self.member(i).claiming)
+        self.run.counts["comparisons of kept duties"] += 1
 
     def act(self, i, method, *args):
         """Call an entry point of a node, and return its step, or None if it crashed."""
@@ -137,6 +145,8 @@ class Members(Nodes):
         step = self.act(i, "receive", self.seats[sender].identity.public, signed.letter, signed.signature)
         # The host has cut the members off from each other until they next meet.
         self.wire.clear()
+        if step and step.store:
+            self._compare_duties(i)
         for sent in step.send if step else ():
             message = stored_message(SignedMessage(sent.letter, sent.signature))
             if message.header.session_id == session_id:
@@ -152,61 +162,17 @@ class Members(Nodes):
     # The chain.
 
     def look(self, i):
-        """Do what a node's chain threads do."""
-        chain, claiming = self.run.chain, self.member(i).claiming
-        for _ in range(2):  # the script of the second level follows from the first look
-            work, seen, refused = claiming.chain_work(), self._seen.get(i), dict(self.refused[i])
-            key = chain.version, work.watches, dict(work.second_scripts), refused
-            if seen is None or seen[0] != key:
-                traces = {watch.channel: self._trace(watch, work.second_scripts) for watch in work.watches}
-                self._seen[i] = key, Sight(chain.tip, self.run.feerate, traces, self._coins(), {}, refused)
-            claiming.see(self._seen[i][1], self.now)
-            if (seen is None or seen[0][0] != chain.version) and not self.act(
-                i, "receive_chain", self._report()
-            ):
-                self.look(i)
-                return
+        """Show a member the chain."""
+        backend = self.backends[i]
+        has_blocks = backend.show(self.member(i).claiming, self.now)
+        if has_blocks and not self.act(i, "receive_chain", backend.report(self.wallet.wallet_id, self.now)):
+            self.look(i)
 
     def broadcast(self, i):
-        """Offer all that a member holds, and return True if some of it is new to the mempool."""
+        """Offer all that a member holds, and return True if the mempool has changed."""
         self.look(i)
-        held, traces = self.member(i).claiming.chain_work().held, self._seen[i][1].traces
-        claims = {each.tx.txid(): each for items in held.values() for each in items if each.kind}
-        remote = {txid for txid, each in claims.items() if each.is_remote_anchor}
-        self.claims |= {txid: "remote-" * (txid in remote) + each.kind for txid, each in claims.items()}
-        offered = [tx for key in held for tx in unconfirmed(held[key], traces.get(key))]
-        new, chain = [tx for tx in offered if self.run.broadcast(tx)], self.run.chain
-        failed = {tx.txid() for tx in offered} - chain.mempool.keys()
-        _note_refusals(self.refused[i], offered, failed, remote, chain.tip)
-        if not offered:
-            self.refused[i].clear()
+        self._compare_duties(i)
+        before = set(self.run.chain.mempool)
+        self.claims |= self.backends[i].broadcast(self.member(i).claiming)
         self.look(i)
-        return bool(new)
-
-    def _trace(self, watch, second_scripts):
-        trace = Trace(watch)
-        for height, _, mined in self.run.chain.confirmed:
-            trace = advance(trace, height, mined)
-            if mined.txid in second_scripts and trace.closing:
-                trace = replace(trace, second_script=second_scripts[mined.txid])
-        return trace
-
-    def _coins(self):
-        paths, coins = self.run.start.paths, self.run.chain.unspent.items()
-        return [
-            WalletCoin(*at, c.output.sats, *paths[c.output.script])
-            for at, c in coins
-            if c.output.script in paths
-        ]
-
-    def _report(self):
-        chain, coins = self.run.chain, {OutPoint(*coin.outpoint): coin for coin in self._coins()}
-        wallet = WalletOnChain(
-            sum(coin.sats for coin in coins.values()),
-            {point: CoinFacts(chain.unspent[coin.outpoint].height, 0) for point, coin in coins.items()},
-            outputs={
-                point: (chain.outputs[coin.outpoint].script, coin.sats) for point, coin in coins.items()
-            },
-            spent=frozenset(OutPoint(*at) for each in chain.confirmed for at in each.mined.spends),
-        )
-        return ChainReport("test", chain.tip, bytes(32), self.now.wall_ms, {self.wallet.wallet_id: wallet})
+        return before != set(self.run.chain.mempool)

@@ -44,7 +44,7 @@ def amount_msat(random):
 
 def close_request(run):
     """Return a client's request to close by force."""
-    body = ChannelPayload(encode(Request(CloseChannel(run.start.channel_id, True))))
+    body = ChannelPayload(encode(Request(CloseChannel(run.link.id, True))))
     return run.members.signed("client", Kind.CHANNEL_REQUEST, HOST, body, DAY_MS)
 
 
@@ -81,6 +81,7 @@ def _payees_invoice(run, msat):
 def our_adds(run, payment, *amounts_msat, nth=0):
     """Return the updates that add HTLCs of a payment. By default they use up its amount and its fee cap."""
     total_msat, first = payment.msat + payment.max_fee_msat, run.host.channel.our_next_htlc_id + nth
+    run.outside.note_path(payment.payment_hash, run.link.funding)
     expiry = min(payment.last_block, run.chain.tip + run.random.choice((20, 80, 300)))
     return [
         Add(Htlc(True, htlc_id, msat, payment.payment_hash, expiry, bytes(32)), payment.id)
@@ -114,22 +115,26 @@ def issue(run, msat=None):
     return invoice
 
 
-def their_adds(run, invoice, msat=None):
+def their_adds(run, invoice, msat=None, parts=0):
+    msat = msat or invoice.msat
+    run.outside.note_path(invoice.payment_hash, run.link.funding)
     first, expiry = run.host.channel.their_next_htlc_id, run.chain.tip + run.random.choice((147, 200))
     return [
         Add(Htlc(False, htlc_id, part_msat, invoice.payment_hash, expiry, bytes(32)))
-        for htlc_id, part_msat in enumerate(_parts(run.random, msat or invoice.msat), first)
+        for htlc_id, part_msat in enumerate(
+            [msat // parts] * parts if parts else _parts(run.random, msat), first
+        )
     ]
 
 
 def accept(run, invoice, adds):
-    return Accept(invoice, tuple((run.start.channel_id, add.htlc.id) for add in adds))
+    return Accept(invoice, tuple((run.link.id, add.htlc.id) for add in adds))
 
 
 def make_history(run):
     """Pay some invoices and be paid one, all in good order."""
     host, paid, adds = run.host, [], []
-    for _ in range(3 if run.outside.we_fund else 1):
+    for _ in range(3 if run.link.we_fund else 1):
         paid.append(approve(run, 42_000_000))  # all that are open must fit one day's budget
         adds += our_adds(run, paid[-1].payment, nth=len(adds))
         run.members.advance(DAY_MS + 3_600_000)

@@ -25,8 +25,8 @@ LIMITS = Limits(354, 990_000_000, 10_000, 1, DELAY, 483)
 
 
 class Peer:
-    def __init__(self, our_funding_key):
-        random = Random("peer")
+    def __init__(self, our_funding_key, index):
+        random = Random(f"peer {index}")
         secrets = [SecretScalar.from_bytes(random.randbytes(32)) for _ in range(5)]
         self._funding, self._revocation, _, self._delayed, self._htlc = secrets
         self._seed, self.node_id = random.randbytes(32), revealed_point(random.randbytes(32)).to_bytes()

@@ -3,8 +3,8 @@
 from contextlib import suppress
 
 from cluster.features.channels.protocol import orders
-from lightning.log.state import Fail, Settle
-from lightning.log.steps import End, Pay, Seen
+from lightning.log.state import ISOLATION_RULES, Fail, Settle
+from lightning.log.steps import Accept, End, FactKind, Pay, Seen
 from tests.lightning.simulation import payments
 from tests.lightning.simulation.host import Stopped
 from tests.lightning.simulation.thief import LIVE
@@ -54,6 +54,11 @@ def pay(run):
     host.advance(payments.settles(run, adds) if is_paid else [Fail(add.htlc.id, 0) for add in adds])
     _maybe_stop(run)
     steps = host.build()
+    if not is_paid and host.state.rules >= ISOLATION_RULES:
+        host.commit(steps)
+        _maybe_stop(run)
+        steps = _stated(run, host.circle)
+        run.counts["failures stated as facts"] += len(steps)
     steps += payments.ends(host.after(steps))
     if run.random.random() < 0.3:
         # Only the client gets the certificate, and only some members the peer's secret.
@@ -81,6 +86,14 @@ def overpay(run):
         attempt(run, "pay without verdicts", add, payment.msat, Pay(payment))
         add(payment.msat, approved.step)
     attempt(run, "pay beside a live HTLC", add, payment.msat)
+    if len(run.links) > 1:
+        link = run.link
+        run.turn_to_next()
+        run.thief.style = "early"
+        attempt(
+            run, "pay beside an HTLC in another channel", host.advance, ours=payments.our_adds(run, payment)
+        )
+        run.link = link
     attempt(run, "end a live payment", retry)
     host.finish_exchange()
     host.advance(payments.settles(run, adds))
@@ -92,20 +105,40 @@ def overpay(run):
 
 
 def hide_close(run):
-    """Take our HTLC on chain, keep that out of the log, and fail the HTLC when justice would be too late."""
-    host, (_, adds) = run.host, _offer(run)
+    """Take our HTLC on chain, keep that out of the log, and fail the HTLC when justice would be too late.
+
+    Then end the payment as failed, or pay it again in another channel.
+    """
+    host, (approved, adds) = run.host, _offer(run)
     host.advance()
     run.thief.style, run.thief.wish, run.thief.close_at = "early", LIVE, 0
-    run.wait(run.random.choice((3, 30, run.start.delay + 5)))
+    run.wait(run.random.choice((3, 30, run.start.delay + 5, run.start.delay + 5)))
     host.advance([Fail(add.htlc.id, 0) for add in adds])
     steps = host.build()
-    attempt(run, "fail an HTLC that was taken", host.commit, steps + payments.ends(host.after(steps)))
+    if host.state.rules < ISOLATION_RULES:
+        with suppress(Stopped):
+            run.note("tried: upgrade beside a revocation")
+            both = [*steps, host.upgrading()]
+            host.certify(host.propose(both + payments.ends(host.after(both))))
+            return
+    else:
+        host.commit(steps)
+        steps = [step for step in _stated(run, run.members.honest) if step.fact.kind is FactKind.HTLC_GONE]
+    if len(run.links) > 1 and run.chain.tip < approved.payment.last_block:
+        host.commit(steps)
+        run.turn_to_next()
+        run.thief.style = "early"
+        attempt(
+            run, "pay again in another channel", host.advance, ours=payments.our_adds(run, approved.payment)
+        )
+    else:
+        attempt(run, "fail an HTLC that was taken", host.commit, [*steps, End(approved.payment)])
 
 
 # Being paid.
 
 
-def _be_offered(run, msat=None, *, short=False):
+def be_offered(run, msat=None, *, short=False):
     invoice = payments.issue(run, msat)
     adds = payments.their_adds(run, invoice, invoice.msat // 3 if short else None)
     run.host.advance(adds)
@@ -114,7 +147,7 @@ def _be_offered(run, msat=None, *, short=False):
 
 def be_paid(run):
     """Take the preimage from as few members as will do, and then settle, or stop at any entry."""
-    host, (invoice, adds, accept) = run.host, _be_offered(run)
+    host, (invoice, adds, accept) = run.host, be_offered(run)
     _maybe_stop(run, 0.1)
     host.advance(
         ours=[Settle(add.htlc.id) for add in adds] if run.random.random() < 0.7 else (), extra=[accept]
@@ -124,10 +157,23 @@ def be_paid(run):
     host.finish_exchange()
 
 
+def be_paid_in_parts(run):
+    """Pay an invoice through all channels, take its preimage, and settle one part at most."""
+    host, invoice, parts = run.host, payments.issue(run, 48_000_000), ()
+    for _ in run.links:
+        run.turn_to_next()
+        adds = payments.their_adds(run, invoice, invoice.msat // len(run.links), parts=1)
+        host.advance(adds)
+        host.advance()
+        parts += ((run.link.id, adds[0].htlc.id),)
+    host.advance(ours=_some(run, [Settle(adds[0].htlc.id)]), extra=[Accept(invoice, parts)])
+    host.ask_preimage(host.circle, invoice)
+
+
 def underpay(run):
     """Get a preimage for too little, for HTLCs that are not irrevocable, or for some that are failed afterwards."""
     host, is_short = run.host, run.random.random() < 0.5
-    invoice, adds, accept = _be_offered(run, short=is_short)
+    invoice, adds, accept = be_offered(run, short=is_short)
     host.ask_preimage(host.circle, invoice)
     attempt(run, "accept too early", host.advance, extra=[accept], revokes=False)
     if is_short:
@@ -143,7 +189,7 @@ def underpay(run):
 def open_late(run):
     """Accept at the last block at which members open, a little later, or when the HTLCs have timed out."""
     host, random, t = run.host, run.random, run.members.group.t
-    invoice, adds, accept = _be_offered(run, 1000 * random.randrange(15_000, 48_000))
+    invoice, adds, accept = be_offered(run, 1000 * random.randrange(15_000, 48_000))
     host.advance()
     last = adds[0].htlc.expiry - LAST_BLOCKS - 12 * t
     height = random.choice(
@@ -183,7 +229,7 @@ def _ask_all(run, request):
 def exit_then_revoke(run):
     """Keep the openings of a forced close, and have that commitment revoked."""
     host, request = run.host, payments.close_request(run)
-    if host.needs_signers:
+    if run.link.needs_signers:
         host.commit([])
     enough = run.members.group.t - len(run.loot.shares)
     host.ask_exits(
@@ -224,7 +270,7 @@ def split(run):
     if random.random() < 0.5:
         _offer(run)
     else:
-        invoice, _, accept = _be_offered(run)
+        invoice, _, accept = be_offered(run)
         host.advance(extra=[accept])
         host.ask_preimage(host.circle, invoice)
     ours = [htlc for htlc in host.channel.ours[-1].balances.htlcs if htlc.is_ours]
@@ -305,23 +351,36 @@ def close_then_pay(run):
     run.host.finish_exchange()
     run.host.sign_close(run.host.channel, run.host.signers)
     _maybe_stop(run, 0.4)
-    _pay_in_full(run)
+    pay_in_full(run)
 
 
 def close_at_old_balance(run):
     """Pay an invoice, and ask the members in the dark to close as if it had not been."""
     host, before = run.host, run.host.channel
-    _pay_in_full(run)
+    pay_in_full(run)
     dark_first = sorted(run.members.honest, key=lambda i: i in host.circle)
     signers = tuple(sorted([*run.loot.shares, *dark_first][: host.group.t]))
     attempt(run, "close at an old balance", host.sign_close, before, signers, tells=False)
 
 
-def _pay_in_full(run):
-    host, (invoice, adds, accept) = run.host, _be_offered(run)
+def pay_in_full(run):
+    host, (invoice, adds, accept) = run.host, be_offered(run)
     host.advance(ours=[Settle(add.htlc.id) for add in adds], extra=[accept])
     host.ask_preimage(host.circle, invoice)
     host.finish_exchange()
+
+
+def _stated(run, asked):
+    """Return the steps for the facts that w members state, counting the hostile ones."""
+    host, members, stated = run.host, run.members, {}
+    for i in asked:
+        host.ask(i, orders.AskLog())
+        for fact, verdict in members.member(i).claiming.report(members.now).facts:
+            stated.setdefault(fact, host.false_verdicts(fact)).append(verdict)
+    steps = [
+        Seen(fact, tuple(verdicts)) for fact, verdicts in stated.items() if len(verdicts) >= host.group.w
+    ]
+    return sorted(steps, key=lambda step: (step.fact.kind != "closed", step.fact.kind == "resolved"))
 
 
 def follow_log(run):
@@ -329,20 +388,9 @@ def follow_log(run):
     host, members = run.host, run.members
     with suppress(Stopped):
         for _ in range(3):
-            stated = {}
-            for i in members.honest:
-                host.ask(i, orders.AskLog())
-                for fact, verdict in members.member(i).claiming.report(members.now).facts:
-                    stated.setdefault(fact, host.false_verdicts(fact)).append(verdict)
-            steps = [
-                Seen(fact, tuple(verdicts))
-                for fact, verdicts in stated.items()
-                if len(verdicts) >= host.group.w
-            ]
-            steps.sort(key=lambda step: (step.fact.kind != "closed", step.fact.kind == "resolved"))
-            if not steps:
+            if not (steps := _stated(run, members.honest)):
                 return
-            host.needs_signers = False
+            run.link.needs_signers = False
             host.commit(steps + payments.ends(host.after(steps)))
             run.note("facts entered after a close")
 
@@ -350,8 +398,9 @@ def follow_log(run):
 PLOTS = {
     pay: 5,
     be_paid: 5,
+    be_paid_in_parts: 2,
     overpay: 1,
-    hide_close: 1,
+    hide_close: 2,
     underpay: 1,
     open_late: 3,
     exit_then_revoke: 1,

@@ -1,12 +1,15 @@
-"""The rules that can be taken from the members, to show that the runs would find a theft."""
+"""The rules that can be taken from the members, to show that the runs would find a theft or a stall."""
 
 import pytest
 from worlds import once
 from worlds.removed_rules import remove_rule
 
+from chain.source import NotTaken
 from lightning.claims import ClaimTag
+from lightning.log.commitments import offered_commitment
 from lightning.log.tags import Tag
-from tests.lightning.simulation.seeds import prepare, run_seed
+from tests.lightning.simulation.plan import plan_of
+from tests.lightning.simulation.seeds import prepare, run_plan
 
 
 def _replacing(target, weakened):
@@ -16,6 +19,10 @@ def _replacing(target, weakened):
 def _no_exchange(patch):
     for name in ("_take_log", "_take_entry"):
         patch.setattr(f"cluster.features.channels.signer.exchange.Exchange.{name}", lambda *_: None)
+
+
+def _refuse(*_):
+    raise NotTaken("no packages")
 
 
 RULES = {
@@ -40,16 +47,33 @@ RULES = {
     "payment-approved": lambda patch: remove_rule(patch, Tag.PAYMENT_APPROVED),
     "preimage-paid": _replacing("lightning.log.receiving.check_paid", lambda *_: None),
     "htlc-fail": lambda patch: remove_rule(patch, Tag.HTLC_FAIL),
+    "failure-waits": _replacing("lightning.log.failing.needs_fact", lambda *_: False),
+    "failure-fact": _replacing("lightning.htlc_deadlines.is_held_by_peer", lambda *_: False),
+    "peer-fee-cap": _replacing("lightning.log.fee_rates.check_cap", lambda *_: None),
+    "peer-rate-ceiling": _replacing("lightning.log.fee_rates.MAX_PEER_FEERATE", 2**32),
+    "our-rate-range": _replacing("lightning.log.fee_rates.check_range", lambda *_: None),
+    "packages": _replacing("tests.lightning.simulation.backend.Backend.offer_package", _refuse),
+    "old-htlcs-kept": _replacing("cluster.features.channels.signer.history.has_left", lambda *_: True),
+    "fresh-duties": _replacing(
+        "cluster.features.channels.signer.quiet_channels.is_closing", lambda *_: False
+    ),
+    "version-4": lambda patch: None,
 }
+"""Without `version-4` a run stays at version 3, and fails if a payment stalls all the same."""
 
 
 def run_without(rule, seed):
-    """Run a seed without a rule, or with all if that is None. The channel is made under all rules."""
-    prepare(seed)
+    """Run a seed without a rule, or with all if that is None. The channels are made under all rules."""
+    plan = plan_of(seed)
+    if rule == "version-4":
+        plan = plan._replace(rules=3, upgrades=False, is_isolated=True)
+    prepare(plan)
     with pytest.MonkeyPatch.context() as patch:
         if rule is not None:
             RULES[rule](patch)
-        return run_seed(seed)
+        outcome = run_plan(plan)
+    offered_commitment.cache_clear()  # it may hold what only the removed rule would have refused
+    return outcome
 
 
 def share_work(patch):

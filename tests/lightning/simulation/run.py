@@ -8,7 +8,6 @@ from copy import deepcopy
 from random import Random
 
 from cluster.features.channels.protocol import orders
-from lightning.log.updates import live_balances
 from tests.lightning.simulation import peer
 from tests.lightning.simulation.chain import Chain
 from tests.lightning.simulation.host import Host
@@ -17,7 +16,7 @@ from tests.lightning.simulation.meetings import Meeting
 from tests.lightning.simulation.members import Members
 from tests.lightning.simulation.thief import NEVER, Thief
 
-COMMITMENT_FEERATE, BLOCK_MS, MAX_EVENTS = 2_500, 600_000, 300
+OPENING_FEERATE, BLOCK_MS, MAX_EVENTS = 1_000, 600_000, 300
 
 HTLC_WINDOW, QUIET_WINDOW, MAX_DEPTH = 12, 720, 5
 """The design's assumptions: within how many blocks t honest members meet, and the deepest reorganisation."""
@@ -27,30 +26,28 @@ EXIT_BLOCKS, GRACE_BLOCKS = 36, 144
 
 
 class Run:
-    """`faulty` has the honest members that have lost records and cannot yet exit again."""
+    """`faulty` has the honest members that have lost records and cannot yet exit again.
+
+    `link` is the channel on which the host works.
+    """
 
     def __init__(self, start, seed, hostile):
         # With separate sources, a change in the members' messages leaves a seed's plots as they are.
         random, self.luck = Random(f"adversary {seed}"), Random(f"schedule {seed}")
-        self.start, self.random, self.peer, self.story, self.counts = start, random, start.peer, [], Counter()
+        self.start, self.random, self.story, self.counts = start, random, [], Counter()
+        self.links, self._market = [link.copy() for link in start.links], Random(f"fees {seed}")
         self.outside, self.chain = deepcopy(start.outside), Chain(start.chain.tip, start.chain.confirmed)
         self.loot = start.loot.with_shares({i: start.shares[i] for i in hostile})
-        self.payees, self.faulty, self.feerate = (
-            dict(start.payees),
-            set(),
-            random.choice((253, 1_000, 2_000, 4_000)),
-        )
+        self.payees, self.faulty, self.link = dict(start.payees), set(), self.links[0]
+        self.chain.change_fees(self._market)
         self.members = Members(
             self, Random(f"members {seed}"), [i for i in range(len(start.shares)) if i not in hostile]
         )
-        self.host, self.thief, self.liar = (
-            Host(self, start.state, start.certificate),
-            Thief(self, pins=Random(f"pins {seed}").random() < 0.7),
-            Liar(self, Random(f"liar {seed}")),
-        )
-        self.lies, self.reorgs = bool(hostile) and random.random() < 0.4, random.choice((0, 0, 1, 2))
+        self.host, self.liar = Host(self, start.state, start.certificate), Liar(self, Random(f"liar {seed}"))
+        pins = Random(f"pins {seed}").random() < 0.7
+        self.thieves = {link.funding: Thief(self, link, pins=pins) for link in self.links}
+        self.lies, self.setbacks = bool(hostile) and random.random() < 0.4, random.choice((0, 1, 1, 2))
         self._meet_at, self._confirm_at, self._undo_above, self._after_host = NEVER, 0, NEVER, False
-        self._channel = start.state.channel(start.channel_id)
         for i in self.members.honest:
             self.members.boot(i)
 
@@ -61,22 +58,17 @@ class Run:
     # What the parties call.
 
     @property
-    def closing(self):
-        return self.chain.spender(self.outside.funding)
+    def thief(self):
+        return self.thieves[self.link.funding]
 
-    @property
-    def channel(self):
-        """The newest certified version of the channel, also after it has left the log."""
-        self._channel = self.host.state.channel(self.start.channel_id) or self._channel
-        return self._channel
+    def turn_to_next(self):
+        """Let the host work on the next channel, if there is more than one."""
+        self.link = self.links[self.links.index(self.link) - 1]
 
     @property
     def is_short(self):
         """True while fewer than t honest members can exit. The design then promises only that nothing is stolen."""
         return len(self.members.honest) - len(self.faulty) < self.members.group.t
-
-    def oldest_live_number(self):
-        return self.channel.theirs[0].number
 
     def booted(self, member):
         self.host.forget(member)
@@ -86,23 +78,18 @@ class Run:
         self.outside.sold.add(payment_hash)
         return self.payees[payment_hash]
 
-    def broadcast(self, tx):
-        """Take a member's transaction, which the adversary reads. Return True if the mempool has changed."""
+    def overhear(self, tx):
+        """Let the adversary read a member's transaction before the mempool gets it."""
         self.loot.note_items(item for spend in tx.inputs for item in spend.witness)
-        was_empty = not self.chain.mempool
-        if not self.chain.offer(self.thief.in_place_of(tx) if self._is_close(tx) else tx):
-            return False
-        if was_empty:
+        if not self.chain.mempool:
             self._confirm_at = self.chain.tip + self.luck.choice((1, 1, 1, 2, 3))
-        return True
+        if thief := self.thieves.get(tx.inputs[0].outpoint):
+            thief.pin()
 
     # Time.
 
-    def htlcs(self):
-        """Return the HTLCs of every commitment that is live, or that a rival entry has."""
-        oldest = self.channel.ours[0].number
-        drafted = (ours.balances for _, ours in self.loot.ours if ours.number >= oldest)
-        return {htlc for balances in (*live_balances(self.channel), *drafted) for htlc in balances.htlcs}
+    def _has_htlcs(self):
+        return any(link.htlcs() for link in self.links)
 
     def wait(self, blocks):
         """Let blocks pass after something that the adversary or an owner did."""
@@ -120,24 +107,40 @@ class Run:
 
     def _next_height(self):
         confirm_at = max(self._confirm_at, self.chain.tip + 1) if self.chain.mempool else NEVER
-        return min(self._meet_at, self.thief.next_height(), confirm_at)
+        return min(self._meet_at, confirm_at, *(thief.next_height() for thief in self.thieves.values()))
 
     def _pass(self, last):
         chain = self.chain
         while chain.tip < last:
+            self._change_fees()
             height = min(last, self._next_height())
             self.members.advance(BLOCK_MS * (height - chain.tip))
             if self._mine(height, takes_mempool=height >= self._confirm_at):
                 self._meet_at = min(self._meet_at, height - 1 + self._gap())
-                if self.reorgs and self.luck.random() < 0.5:
+                if self.setbacks and self.luck.random() < 0.5:
                     self._meet_at = min(self._meet_at, height + self.luck.choice((0, 2, 4, 4)))
                     self._undo_above = min(self._undo_above, height - 1)
             if chain.tip >= self._meet_at:
                 self._meet()
                 self._reorganise()
 
+    def _change_fees(self):
+        """Sometimes change the rates. An eviction is a setback like a reorganisation, and members meet soon after."""
+        chain = self.chain
+        if self._market.random() > 0.35 or self._undo_above < NEVER or (chain.mempool and not self.setbacks):
+            return
+        if chain.change_fees(self._market):
+            self._use_setback()
+            self._meet_at = min(self._meet_at, chain.tip + MAX_DEPTH)
+        self.note("changes of the chain's rate", f"{chain.feerate:_}, at least {chain.mempool.min_feerate:_}")
+
+    def _use_setback(self):
+        # An exit has 36 blocks: two late meetings and one setback. With a second, no claim confirms in time.
+        self.setbacks = 0 if self._has_htlcs() else self.setbacks - 1
+
     def _mine(self, height, *, takes_mempool):
-        mined = self.chain.mine(height, self.thief.transactions(height), takes_mempool=takes_mempool)
+        first = [tx for thief in self.thieves.values() for tx in thief.transactions(height)]
+        mined = self.chain.mine(height, first, takes_mempool=takes_mempool)
         for each in mined:
             outputs = " + ".join(f"{output.sats:_}" for output in each.tx.outputs)
             self.story.append(f"block {height}: mined: {self.kind_of(each)}, paying {outputs}")
@@ -145,8 +148,8 @@ class Run:
 
     def kind_of(self, confirmed):
         """Return in words what a mined transaction is."""
-        if self.outside.funding in confirmed.mined.spends:
-            return "close by " + self.thief.kinds.get(confirmed.mined.txid, "our commitment, by the members")
+        if thief := self.thieves.get(confirmed.mined.spends[0]):
+            return "close by " + thief.kinds.get(confirmed.mined.txid, "our commitment, by the members")
         return "claim: " + self.members.claims.get(confirmed.mined.txid, "the adversary's")
 
     def _reorganise(self):
@@ -154,14 +157,11 @@ class Run:
         chain, depth, self._undo_above = self.chain, self.chain.tip - self._undo_above, NEVER
         if not 0 < depth <= MAX_DEPTH:
             return
-        # An exit has 36 blocks: two late meetings and one reorganisation. With a second, no claim confirms in time.
-        self.reorgs = 0 if self.htlcs() else self.reorgs - 1
+        self._use_setback()
         self.note("reorganisations", f"{depth} deep")
-        waiting, chain.mempool, last = list(chain.mempool.values()), {}, chain.tip + 1
+        last, waiting = chain.tip + 1, (*chain.undo(depth), *chain.mempool.values())
         # Nodes return a close to their mempools, so the adversary can replace it but not make it vanish.
-        for tx in (*chain.undo(depth), *waiting):
-            if tx.txid() in self.members.claims or self._is_close(tx):
-                chain.offer(tx)
+        chain.mempool.restore(tx for tx in waiting if tx.txid() in self.members.claims or self._is_close(tx))
         self.members.advance(BLOCK_MS)
         self._meet_at = min(self._meet_at, last - 1 + self._gap())
         first = self.luck.choice((chain.tip + 1, last))
@@ -171,12 +171,12 @@ class Run:
             self._meet()
 
     def _is_close(self, tx):
-        return tx.inputs[0].outpoint == self.outside.funding
+        return tx.inputs[0].outpoint in self.thieves
 
     # Meetings.
 
     def _gap(self):
-        window = HTLC_WINDOW if self.htlcs() else QUIET_WINDOW
+        window = HTLC_WINDOW if self._has_htlcs() else QUIET_WINDOW
         return self.luck.choice((window, window, self.luck.randint(1, window)))
 
     def _meet(self):
@@ -192,16 +192,17 @@ class Run:
         self.note("meetings", f"members {present}" + f", through {listener}" * (listener is not None))
         meeting = Meeting(members, present, listener, self.liar if self.lies else None)
         is_active, self._after_host = meeting.hold(after_host=self._after_host), False
-        self._meet_at = min(NEVER, (self.chain.tip if is_active else self._next_duty() - 1) + self._gap())
+        duty_at = min(map(self._next_duty, self.thieves.values()))
+        self._meet_at = min(NEVER, (self.chain.tip if is_active else duty_at - 1) + self._gap())
 
     def _give_preimages(self):
         for preimage in filter(None, map(self.loot.preimage, self.loot.invoices)):
             for i in self.members.honest:
                 self.host.ask(i, orders.ShowPreimage(preimage), tells=False)
 
-    def _next_duty(self):
+    def _next_duty(self, thief):
         """Return the next tip at which the design gives the members a duty, if nothing else happens."""
-        closing, htlcs = self.closing, self.htlcs()
+        closing, htlcs = thief.closing, thief.link.htlcs()
         if closing is None:
             heights = [htlc.expiry + (GRACE_BLOCKS if htlc.is_ours else -EXIT_BLOCKS) for htlc in htlcs]
         else:

@@ -1,10 +1,10 @@
-"""The wallet and the channel with which runs begin. Each is made once in a process, by members who are all honest."""
+"""The wallet and the channels with which runs begin. Each is made once in a process, by members who are all honest."""
 
 from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import NamedTuple
 
 from msgspec import structs
+from worlds.books import dealt_book
 from worlds.channel_members import HOST, TIP, Nodes
 from worlds.policed import FRIENDS
 
@@ -13,9 +13,7 @@ from cluster.features.channels.protocol.group import group_of
 from cluster.protocol.wallets.channel_wallet import spec_for_channels
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import REPLACEABLE, Input, Output, Tx
-from lightning.dealing import Book, deal
 from lightning.keys import basepoints
-from lightning.log import validator
 from lightning.log.certificates import sign_verdict
 from lightning.log.state import Bounds, Proposal, State
 from lightning.log.steps import Fact, FactKind, Fund, Open, Seen, Sign, Upgrade
@@ -23,24 +21,18 @@ from lightning.terms import Limits
 from taproot import WalletPath
 from tests.lightning.simulation import payments
 from tests.lightning.simulation.chain import Chain
+from tests.lightning.simulation.link import Link
 from tests.lightning.simulation.loot import Loot
-from tests.lightning.simulation.money import Outside
+from tests.lightning.simulation.money import COMMITMENT_FEERATE, Funded, Outside
 from tests.lightning.simulation.peer import Peer
-from tests.lightning.simulation.run import COMMITMENT_FEERATE, Run
+from tests.lightning.simulation.run import OPENING_FEERATE, Run
 from tests.lightning.simulation.thief import COIN_SCRIPT
 
-SATS, PUSH_SATS, COINS_SATS = 1_000_000, 100_000, (200_000, 60_000)
+SATS, PUSH_SATS, COINS_SATS = 4_000_000, 100_000, (200_000, 60_000)
+"""A peer can pay a fee above the mempool's maximum from such a channel. The wallet has these coins for each."""
+
 LIMITS = Limits(354, SATS * 1000, SATS // 100, 1, 1008, 30)
 """What the host announces under the built-in policy."""
-
-
-class Shape(NamedTuple):
-    t: int
-    n: int
-    f: int = 1
-
-    def __str__(self):
-        return f"{self.t}-of-{self.n}" + f" with f = {self.f}" * (self.f > 1)
 
 
 @dataclass(frozen=True)
@@ -50,8 +42,6 @@ class Start:
     nodes: Nodes
     wallet: object
     shares: list
-    book: Book
-    peer: Peer
     paths: dict
     loot: Loot
     chain: Chain
@@ -60,7 +50,7 @@ class Start:
     certificate: object = None
     commits: dict = field(default_factory=dict)
     payees: dict = field(default_factory=dict)
-    channel_id = b"c" * 32
+    links: tuple = ()
     delay = LIMITS.delay
 
     @property
@@ -87,31 +77,38 @@ def _wallet(shape):
     assert nodes.run(
         lambda: all(nodes.node(n).keygen.wallets[wallet.wallet_id].may_receive for n in nodes.node_names)
     )
-    group, client = group_of(wallet), nodes.seats["client"].identity
-    book = Book.read(
-        deal("regtest", group.key, 9, client.public, client.sign, b"b" * 32, None), "regtest", group.key
-    )
     shares = [nodes.seats[name].vault.key_share(wallet.wallet_id) for name in nodes.node_names]
-    paths = {wallet.public.script(WalletPath(*path)): path for path in ((0, 0), (1, 0))}
-    return Start(
-        nodes, wallet, shares, book, Peer(basepoints(group, 0).funding), paths, Loot(group), Chain(TIP)
-    )
+    paths = {wallet.public.script(WalletPath(*path)): path for path in ((0, 0), (1, 0), (1, 1), (1, 2))}
+    return Start(nodes, wallet, shares, paths, Loot(group_of(wallet)), Chain(TIP))
 
 
 @cache
-def start_of(shape, we_fund):
-    """Return an open channel in which both sides have paid, so that the peer has revoked states worth publishing."""
+def _book(shape, index):
     start = _wallet(shape)
-    funding = _funding(start)
-    outside = Outside(
-        frozenset(start.paths),
-        (funding.txid(), 0),
-        we_fund,
-        sum(COINS_SATS) + (SATS if we_fund else PUSH_SATS),
-    )
-    run = Run(replace(start, outside=outside), "start", hostile=())
-    _open(run, funding, we_fund)
-    payments.make_history(run)
+    return dealt_book("regtest", start.loot.group.key, start.nodes.seats["client"].identity, index)[1]
+
+
+@cache
+def start_of(shape, we_fund, rules):
+    """Return open channels in which both sides have paid, so that the peers have revoked states worth publishing.
+
+    `we_fund` says for each channel whether we fund it.
+    """
+    start, links, fundings = _wallet(shape), [], []
+    for index, is_ours in enumerate(we_fund):
+        peer = Peer(basepoints(start.loot.group, index).funding, index)
+        fundings.append(funding := _funding(start, peer, index))
+        links.append(Link(bytes([index + 1]) * 32, peer, _book(shape, index), (funding.txid(), 0), is_ours))
+    channels = {link.funding: Funded(link.we_fund, SATS if link.we_fund else PUSH_SATS) for link in links}
+    outside = Outside(frozenset(start.paths), len(links) * sum(COINS_SATS), channels)
+    run = Run(replace(start, outside=outside, links=links), "start", hostile=())
+    run.host.commit([Upgrade(2), Upgrade(3)])
+    if rules > 3:
+        run.host.certify(run.host.propose([run.host.upgrading()]))
+    for index, funding in enumerate(fundings):
+        run.link = run.links[index]
+        _open(run, funding, index)
+        payments.make_history(run)
     host, members = run.host, run.members
     for i in members.honest:
         host.ask(i, orders.AskLog())
@@ -123,40 +120,38 @@ def start_of(shape, we_fund):
         chain=run.chain,
         outside=run.outside,
         payees=run.payees,
+        links=run.links,
         **changes,
     )
 
 
-def _funding(start):
+def _funding(start, peer, index):
     """Return one transaction that brings the channel's coin, the wallet's coins, and one of the adversary."""
     channel = Output(
-        SATS, funding_script(basepoints(start.loot.group, 0).funding, start.peer.side.keys.funding)
+        SATS, funding_script(basepoints(start.loot.group, index).funding, peer.side.keys.funding)
     )
     coins = (Output(sats, next(iter(start.paths))) for sats in COINS_SATS)
-    return Tx((Input(b"f" * 32, 0, REPLACEABLE),), (channel, *coins, Output(5_000, COIN_SCRIPT)))
+    return Tx((Input(b"f" * 32, index, REPLACEABLE),), (channel, *coins, Output(5_000, COIN_SCRIPT)))
 
 
-def _open(run, funding, we_fund):
-    host, start, group = run.host, run.start, run.members.group
+def _open(run, funding, index):
+    host, link, we_fund, group = run.host, run.link, run.link.we_fund, run.members.group
 
     def verdicts(subject):
         return tuple(sign_verdict(group, subject, i, run.members.signer(i)) for i in range(group.w))
 
-    terms = we_fund, SATS, 0 if we_fund else PUSH_SATS * 1000, COMMITMENT_FEERATE, LIMITS
+    terms = we_fund, SATS, 0 if we_fund else PUSH_SATS * 1000, OPENING_FEERATE, LIMITS
     bounds = Bounds(2016, 200_000, COMMITMENT_FEERATE)
-    proposal = Proposal(
-        start.channel_id, start.peer.node_id, *terms, bounds, start.book.header, 0, 0, TIP, 100
-    )
-    host.needs_signers = False
-    upgrades = (Upgrade(rules) for rules in range(2, validator.RULES + 1))
-    host.commit([*upgrades, Open(proposal, verdicts(proposal), host.named(0))])
+    proposal = Proposal(link.id, link.peer.node_id, *terms, bounds, link.book.header, index, index, TIP, 100)
+    link.needs_signers = False
+    host.commit([Open(proposal, verdicts(proposal), host.named(0))])
     unsigned_tx = funding.to_bytes() if we_fund else b""
-    fund = Fund(start.channel_id, start.peer.side, start.peer.point(0), funding.txid(), 0, unsigned_tx)
-    sign = Sign(start.channel_id)
+    fund = Fund(link.id, link.peer.side, link.peer.point(0), funding.txid(), 0, unsigned_tx)
+    sign = Sign(link.id)
     host.commit(
         [fund, sign, host.take((), (fund, sign))] if we_fund else [fund, host.take((), (fund,)), sign]
     )
     run.chain.give(funding)
-    run.chain.mine(TIP + 6)
-    fact = Fact(start.channel_id, FactKind.FUNDED)
+    run.chain.mine(run.chain.tip + 6)
+    fact = Fact(link.id, FactKind.FUNDED)
     host.commit([Seen(fact, verdicts(fact))])

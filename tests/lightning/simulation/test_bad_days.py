@@ -1,4 +1,4 @@
-"""With all rules a seed loses only fees and capped dust, and with one rule less it loses more."""
+"""With all rules a seed loses only fees and capped dust, and no peer stops another. With one rule less it fails."""
 
 import os
 from collections import Counter
@@ -11,39 +11,70 @@ from simulator.ranges import seeds_of
 from lightning.bolt3.tx import Input, Output, Tx
 from tests.lightning.simulation import campaign, money
 from tests.lightning.simulation.chain import Chain
+from tests.lightning.simulation.hostile_host import plots_of
+from tests.lightning.simulation.neighbours.misdeeds import MISDEEDS
+from tests.lightning.simulation.neighbours.run import misdeeds_of
+from tests.lightning.simulation.plan import plan_of
 from tests.lightning.simulation.rules import RULES, run_without
-from tests.lightning.simulation.seeds import SHAPES, Outcome, plots_of
+from tests.lightning.simulation.seeds import Outcome
 
 CHOSEN = os.environ.get("ASSENT_CHANNEL_SEEDS")
-SEEDS = seeds_of(CHOSEN) if CHOSEN else (1, 2, 3, 5, 7, 8, 10, 11, 12, 13, 268, 326)
+SEEDS = seeds_of(CHOSEN) if CHOSEN else (1, 2, 3, 5, 7, 10, 11, 13, 15, 26, 454)
 
 PINNED = {
-    "w-vouches": 72,
-    "no-old-exit-lock": 17,
-    "listing-an-exit": 72,
-    "listing-a-close": 211,
-    "one-entry-a-height": 37,
-    "rule-5-waiting": 118,
-    "rule-5-doubt": 50,
-    "htlc-in-time": 147,
-    "relayed-openings": 66,
-    "exit-at-36-blocks": 135,
-    "justice": 49,
-    "exchange": 22,
-    "failure-check": 23,
-    "claim-fee": 9,
-    "payment-approved": 6,
-    "preimage-paid": 16,
-    "htlc-fail": 4,
+    "w-vouches": 1161,
+    "no-old-exit-lock": 643,
+    "listing-an-exit": 1161,
+    "listing-a-close": 4527,
+    "one-entry-a-height": 2239,
+    "rule-5-waiting": 262,
+    "rule-5-doubt": 949,
+    "htlc-in-time": 709,
+    "relayed-openings": 27,
+    "exit-at-36-blocks": 178,
+    "justice": 3023,
+    "exchange": 73,
+    "failure-check": 2025,
+    "payment-approved": 2761,
+    "preimage-paid": 1147,
+    "htlc-fail": 422,
+    "failure-waits": 1918,
+    "failure-fact": 1918,
+    "peer-fee-cap": 1247,
+    "peer-rate-ceiling": 153,
+    "our-rate-range": 347,
+    "packages": 219,
+    "claim-fee": 2230,
+    "old-htlcs-kept": 1498,
 }
 """For each rule, a seed that loses money without it."""
+
+NEIGHBOURS = {
+    "time_failure": 204,
+    "fail_payments": 112,
+    "update_fees": 20,
+    "fill_channel": 596,
+    "probe": 424,
+    "fall_silent": 272,
+    "send_garbage": 520,
+    "reconnect": 12,
+    "close_revoked": 24,
+    "fill_all_channels": 200,
+}
+"""For each misdeed, a seed with the real host under version 4."""
 
 with_all_rules = cache(lambda seed: run_without(None, seed))
 
 
 def alike(seed):
-    """Yield a seed and later ones with its shape and plots. A change of the product may move a crash in it."""
-    return (other for other in count(seed, len(SHAPES)) if plots_of(other) == plots_of(seed))
+    """Yield a seed and later ones with its plan and plots. A change of the product may move a crash in it."""
+    wanted = _kind(seed)
+    return (other for other in count(seed) if _kind(other) == wanted)
+
+
+def _kind(seed):
+    plan = plan_of(seed)
+    return plan[1:], plan.has_crowd or (misdeeds_of(seed) if plan.has_real_host else plots_of(plan))
 
 
 @pytest.mark.slow
@@ -53,12 +84,43 @@ def test_only_fees_and_capped_dust_are_lost(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("rule", PINNED)
 def test_a_run_loses_money_without_a_rule(rule):
     seeds = islice(alike(PINNED[rule]), 20)
     seed = next((seed for seed in seeds if run_without(rule, seed).lost_sats > 5_000), None)
     assert seed is not None
     assert with_all_rules(seed).fault == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("misdeed", NEIGHBOURS)
+def test_no_hostile_peer_stops_a_payment_in_another_channel(misdeed):
+    outcome = with_all_rules(NEIGHBOURS[misdeed])
+    assert outcome.fault == "", f"make simulate-channels SEEDS={outcome.seed}"
+    assert outcome.counts[f"real host: misdeed: {misdeed}"]
+    assert outcome.counts["real host: honest payments in and out"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("misdeed", ["time_failure", "fill_all_channels"])
+def test_under_version_3_it_does(misdeed):
+    assert any(run_without("version-4", seed).is_stalled for seed in islice(alike(NEIGHBOURS[misdeed]), 10))
+
+
+@pytest.mark.slow
+def test_the_real_host_upgrades_during_payments():
+    outcome = with_all_rules(80)
+    assert outcome.fault == "" and outcome.counts["real host: upgrades"]
+
+
+@pytest.mark.slow
+def test_a_run_finds_duties_that_were_kept_too_long():
+    assert "kept duties are outdated" in run_without("fresh-duties", 30).fault
+
+
+def test_every_rule_and_misdeed_has_a_seed():
+    assert RULES.keys() == {*PINNED, "fresh-duties", "version-4"}
+    assert NEIGHBOURS.keys() == {*(each.__name__ for each in MISDEEDS), "fill_all_channels"}
 
 
 @pytest.mark.slow
@@ -72,7 +134,14 @@ def test_the_runs_are_not_idle():
         "claim: htlc-success",
         "claim: remote-anchor",
         "claim: remote-success",
+        "channels: 2",
+        "comparisons of kept duties",
         "crashes",
+        "mempool: below the minimum fee",
+        "mempool: packages",
+        "rates that a peer set",
+        "records deleted",
+        "upgrades",
         "lies in exits and claims",
         "members in the dark",
         "reorganisations",
@@ -84,9 +153,10 @@ def test_the_runs_are_not_idle():
 
 
 @pytest.mark.slow
-def test_a_seed_tells_the_same_story_every_time(capsys):
-    story = with_all_rules(PINNED["exchange"]).story
-    assert campaign.main([str(PINNED["exchange"])]) == 0
+@pytest.mark.parametrize("seed", [PINNED["justice"], NEIGHBOURS["reconnect"]])
+def test_a_seed_tells_the_same_story_every_time(capsys, seed):
+    story = with_all_rules(seed).story
+    assert campaign.main([str(seed)]) == 0
     assert capsys.readouterr().out.splitlines() == story
 
 
@@ -154,5 +224,7 @@ ORDERED = {"orders": {1: money.Order(b"h", 20_000_000, 0), 2: money.Order(b"h", 
 )
 def test_the_count_allows_only_what_the_outside_world_saw(ours_sats, seen, lost_sats):
     close = spend(0, Output(ours_sats, WALLET), Output(99_000 - ours_sats, ANYBODY))
-    outside = money.Outside(frozenset({WALLET}), (FIRST.txid(), 0), False, 110_000, **seen)
-    assert money.count(outside, [FIRST.to_bytes(), close.to_bytes()], 253).lost_sats == lost_sats
+    outside = money.Outside(
+        frozenset({WALLET}), 50_000, {(FIRST.txid(), 0): money.Funded(False, 60_000)}, **seen
+    )
+    assert money.count(outside, [FIRST.to_bytes(), close.to_bytes()], {}).lost_sats == lost_sats

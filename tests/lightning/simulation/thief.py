@@ -1,8 +1,10 @@
 """The adversary on the chain. It is a miner, so its transactions pay no fee and win every race that they may enter."""
 
 from collections import defaultdict
+from contextlib import suppress
 from functools import partial
 
+from chain.source import NotTaken
 from curve import tweaked_secret
 from lightning.bolt3.tx import REPLACEABLE, SINGLE_ANYONECANPAY, Input, Output, Tx
 from lightning.log import sessions
@@ -19,52 +21,63 @@ class Thief:
     """It publishes a close at `close_at`, or with `front_runs` as soon as the mempool has ours.
 
     If it also `pins`, its close reaches the mempool just before ours, which is then refused.
+    It prefers the kind of close in `wish`, and among those its `favourite`.
     `style` says when it takes what a preimage gives it: "early", in a "race" with the members' claim, or "never".
     """
 
-    def __init__(self, run, *, pins):
+    def __init__(self, run, link, *, pins):
         self.run, self.chain, self.loot, random = run, run.chain, run.loot, run.random
         self.close_at, self.front_runs, self.wish = NEVER, random.random() < 0.3, None
         self.style = random.choice(("early", "race", "race", "never"))
-        self._pins, self._pinned = pins, None
-        self.kinds = {}
+        self.link, self._pins, self._pinned = link, pins, None
+        self.favourite, self.kinds = None, {}
         """What each spend of the funding coin is, by txid."""
+
+    @property
+    def closing(self):
+        return self.chain.spender(self.link.funding)
 
     def next_height(self):
         """Return the next block in which it can do something that does not wait for the members."""
-        heights = [height for height, _ in self._options()] if self.run.closing else [self.close_at]
+        heights = [height for height, _ in self._options()] if self.closing else [self.close_at]
         return max(self.chain.tip + 1, min(heights, default=NEVER))
 
     def transactions(self, height):
         """Return its transactions for the block at `height`."""
-        if self.run.closing:
+        if self.closing:
             return [make() for first, make in self._options() if first <= height]
-        is_raced = self.front_runs and self._is_claimed(self.run.outside.funding)
+        is_raced = self.front_runs and self._is_claimed(self.link.funding)
         if height < self.close_at and not is_raced:
             return []
         pinned, self._pinned = self._pinned, None
         return [pinned or self._close()]
 
-    def in_place_of(self, close):
-        """Return what the mempool gets when a member offers a spend of the funding coin."""
-        if self.front_runs and self._pins and not self._is_claimed(self.run.outside.funding):
+    def pin(self):
+        """Act on a member's spend of the funding coin that is about to reach the mempool."""
+        if self.front_runs and self._pins and not self.closing and not self._is_claimed(self.link.funding):
             self._pinned = self._close()
-        return self._pinned or close
+            self.chain.mempool.pinned.add(self._pinned.txid())
+            with suppress(NotTaken):
+                self.chain.mempool.accept(self._pinned)
 
     def _close(self):
         """Choose a spend of the funding coin. Whatever it should never have got comes first."""
         loot, random, kinds = self.loot, self.run.random, defaultdict(list)
-        for tx, is_revoked in loot.exits():
+        for tx, is_revoked in loot.exits(self.link):
             kinds["our revoked commitment" if is_revoked else "our commitment, by the adversary"].append(tx)
-        oldest_live = self.run.oldest_live_number()
-        for theirs in loot.theirs:
+        oldest_live = self.link.channel.theirs[0].number
+        for theirs in self.link.theirs:
             is_revoked = theirs.built.number < oldest_live
             kinds[REVOKED if is_revoked else LIVE].append(theirs.tx)
-        if loot.closes:
-            kinds["mutual close"] = loot.closes
+            scripts = enumerate(output.script for output in theirs.tx.outputs)
+            own = theirs.built.trees.to_local.script
+            self.run.outside.stakes.update((theirs.tx.txid(), vout) for vout, it in scripts if it == own)
+        if self.link.closes:
+            kinds["mutual close"] = self.link.closes
         best = [kind for kind in ("our revoked commitment", self.wish, "mutual close") if kind in kinds]
         kind = best[0] if best else random.choice(sorted(kinds) + [LIVE] * (LIVE in kinds))
         tx = random.choice(kinds[kind][-4:] if random.random() < 0.7 else kinds[kind])
+        tx = self.favourite if self.favourite in kinds[kind] else tx
         self.kinds[tx.txid()] = kind
         if kind == REVOKED:
             self.run.outside.revoked.add(tx.txid())
@@ -75,12 +88,12 @@ class Thief:
 
     def _options(self):
         """Yield the first height and the maker of each transaction that takes unspent outputs of the close."""
-        txid = self.run.closing.mined.txid
-        for theirs in self.loot.theirs:
+        txid = self.closing.mined.txid
+        for theirs in self.link.theirs:
             if theirs.tx.txid() == txid:
                 yield from self._of_theirs(theirs)
                 return
-        for channel, ours in reversed(self.loot.ours):
+        for channel, ours in reversed(self.link.ours):
             built = sessions.our_commitment(channel, ours)
             if built.tx.txid() == txid:
                 secret = self.loot.secret(channel, ours)
@@ -106,7 +119,7 @@ class Thief:
                 yield out, coin.height + 1
 
     def _of_revoked(self, built, secret):
-        key, trees = self.run.peer.revocation_key(secret), built.trees
+        key, trees = self.link.peer.revocation_key(secret), built.trees
         for outpoint, coin in self._coins(trees.to_local):
             yield 0, partial(_sweep, outpoint, coin, trees.to_local, key, leaf=1)
         for tree in (trees.second_level, *(out.tree for out in built.htlcs)):
@@ -120,12 +133,12 @@ class Thief:
     def _take_htlc(self, built, out):
         outpoint, htlc = out.second.inputs[0].outpoint, out.htlc
         terms = {"items": (self.run.buy(htlc.payment_hash),)} if htlc.is_ours else {"locktime": htlc.expiry}
-        key = self.run.peer.htlc_key(built.point)
+        key = self.link.peer.htlc_key(built.point)
         return _sweep(outpoint, self.chain.unspent[outpoint], out.tree, key, leaf=1, sequence=1, **terms)
 
     def _of_theirs(self, theirs):
         built, delay = theirs.built, self.run.start.delay
-        key, batches = self.run.peer.delayed_key(built.point), defaultdict(list)
+        key, batches = self.link.peer.delayed_key(built.point), defaultdict(list)
         for tree in (built.trees.to_local, built.trees.second_level):
             for outpoint, coin in self._coins(tree):
                 yield coin.height + delay, partial(_sweep, outpoint, coin, tree, key, leaf=0, sequence=delay)
@@ -147,7 +160,7 @@ class Thief:
             outs[0].second.locktime,
             (*(output for _, output in own), *(out.second.spent[0] for out in outs)),
         )
-        witnesses, key = [()] * len(own), self.run.peer.htlc_key(built.point)
+        witnesses, key = [()] * len(own), self.link.peer.htlc_key(built.point)
         for index, out in enumerate(outs, len(own)):
             leaf, ours = out.tree.leaves[0], theirs.htlc_signatures[built.htlcs.index(out)]
             preimage = (self.run.buy(out.htlc.payment_hash),) if out.htlc.is_ours else ()

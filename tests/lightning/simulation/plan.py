@@ -1,0 +1,61 @@
+"""What a seed fixes before its run begins."""
+
+from random import Random
+from typing import NamedTuple
+
+
+class Stalled(Exception):
+    """A hostile peer has stopped a payment in another channel."""
+
+
+class Shape(NamedTuple):
+    t: int
+    n: int
+    f: int = 1
+
+    def __str__(self):
+        return f"{self.t}-of-{self.n}" + f" with f = {self.f}" * (self.f > 1)
+
+
+SHAPES = {Shape(3, 4): 10, Shape(2, 3): 2, Shape(3, 5): 2, Shape(3, 5, 2): 1, Shape(4, 5): 1}
+FUNDERS = {(True,): 3, (False,): 3, (False, True): 3, (False, True, False): 1}
+"""Each choice with its weight."""
+
+
+class Plan(NamedTuple):
+    """`rules` is the version at the start. `is_isolated` says whether a stalled payment fails the run.
+
+    With `deletes`, machines delete their history.
+    Under a hostile host, `we_fund` says for each channel whether we fund it. The real host has none of these.
+    """
+
+    seed: int
+    shape: Shape
+    rules: int
+    upgrades: bool
+    is_isolated: bool
+    deletes: bool
+    we_fund: tuple = ()
+    has_crowd: bool = False
+
+    @property
+    def has_real_host(self):
+        return not self.we_fund
+
+    @property
+    def versions(self):
+        return f"version {self.rules}" + " and then 4" * self.upgrades
+
+
+def plan_of(seed):
+    """Every fourth seed has the real host, and every hundredth a crowd of peers too."""
+    random = Random(f"plan {seed}")
+    [shape], [we_fund] = (random.choices(list(each), each.values()) for each in (SHAPES, FUNDERS))
+    [(rules, upgrades)] = random.choices(((4, False), (3, True), (3, False)), (14, 3, 3))
+    plan = Plan(seed, shape, rules, upgrades, rules == 4 or upgrades, random.random() < 0.2)
+    if seed % 4:
+        return plan._replace(we_fund=we_fund)
+    has_crowd = seed % 100 == 0
+    return plan._replace(
+        shape=Shape(2, 3) if has_crowd or shape != Shape(3, 4) else shape, has_crowd=has_crowd
+    )
