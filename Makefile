@@ -36,7 +36,7 @@ help:
 	@echo "make conformance  our test vectors, and the official ones if present; VECTORS=DIR runs any directory"
 	@echo "make sample       store this version's data, commands, names and formats in tests/stored/releases"
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
-	@echo "make simulate-channels SEEDS=1-1000  a channel against a hostile host, peer and members; SEEDS=7 tells one story"
+	@echo "make simulate-channels SEEDS=1-1000  channels against a hostile host, peers and members; SEEDS=7 tells one story"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
 	@echo "make lock         resolve the dependencies again into requirements*.lock and tools/site.lock"
 	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages), man page and units"
