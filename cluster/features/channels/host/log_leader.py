@@ -67,7 +67,7 @@ class LogLeader:
         self._flying: list[_Wish] = []
         self._is_read = self._is_checked = self._was_behind = self._is_current = False
         self._read_at_ms = -READ_EVERY_MS
-        self._reached_at_ms = 0
+        self.reached_at_ms = 0
         self.fill: Callable[[NextEntry], None] = lambda entry: None
         """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
         self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
@@ -115,7 +115,7 @@ class LogLeader:
     @property
     def is_at_rest(self) -> bool:
         """True if the newest certificate is so old that a member who lacks it has missed it."""
-        return self._context.now_ms - self._reached_at_ms >= RESEND_MS
+        return self._context.now_ms - self.reached_at_ms >= RESEND_MS
 
     @property
     def may_be_behind(self) -> bool:
@@ -205,7 +205,7 @@ class LogLeader:
         if not (revoking := self._revoking.of(self._records.state)):
             return False
         may_wait = all(self.may_wait(it) and len(self._counted(it).ours) == 1 for it in revoking)
-        due_ms = self._reached_at_ms + (LAST_WAIT_MS if may_wait else EMPTY_ENTRY_AFTER_MS)
+        due_ms = self.reached_at_ms + (LAST_WAIT_MS if may_wait else EMPTY_ENTRY_AFTER_MS)
         if self._context.now_ms < due_ms:
             self._context.wake_by(due_ms)
         return self._context.now_ms >= due_ms
@@ -363,7 +363,7 @@ class LogLeader:
         entry, before = self._records.pending, self._records.state
         for item in self._records.states.write(Reached(state, certificate)):
             self._store(item)
-        self._reached_at_ms, self._is_woken = self._context.now_ms, True
+        self.reached_at_ms, self._is_woken = self._context.now_ms, True
         is_ours = entry is not None and certificate.entry_hash == entry_hash(self._group, entry)
         if entry is not None and self._records.pending is None:
             for wish in self._flying:

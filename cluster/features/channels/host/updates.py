@@ -148,7 +148,8 @@ def revocation_due(hosted: Hosted, talk: Talk) -> Action | None:
         context.wake_by(talk.enter_revoked_at_ms)
         return None
     is_idle = not (talk.inbox or hosted.wallet.would_pay())
-    until_ms = talk.enter_revoked_at_ms + LAST_WAIT_MS
+    # It goes no later than the empty entry, which it then replaces.
+    until_ms = min(talk.enter_revoked_at_ms, hosted.wallet.log.reached_at_ms) + LAST_WAIT_MS
     if is_idle and context.now_ms < until_ms and hosted.wallet.log.may_wait(hosted.channel):
         hosted.lingering = talk
         context.wake_by(until_ms)
