@@ -68,10 +68,7 @@ class ChannelWorker:
         is_due, has_changed = time.monotonic() >= self._look_at, False
         if is_due and stamp != self._indexed:
             self._indexed = stamp
-            with (
-                self._ledger.locked()
-            ):  # this indexes what a killed process, or a token's revocation, has stored
-                Reporter(self._ledger).report_channels()
+            self._report_leftovers(stamp)
         if is_due:
             self._look_at = time.monotonic() + _LOOK_EVERY_S
             self._withdraw_suspended()
@@ -91,6 +88,13 @@ class ChannelWorker:
         must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed
         look_at = self._look_at if must_look else max(self._look_at, self._invoices.due_at)
         return min(look_at, self._capacity.due_at, self._line.due_at)
+
+    def _report_leftovers(self, stamp: bytes) -> None:
+        """Index and report what a killed process, or a token's revocation, has stored."""
+        ledger, index = self._ledger, self._ledger.index
+        if not ledger.has_indexed(stamp) or index.channels.unreported(1) or index.invoices.unreported(1):
+            with ledger.locked():
+                Reporter(ledger).report_channels()
 
     def _check(self, status: Status | None) -> None:
         """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""

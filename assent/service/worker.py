@@ -30,6 +30,7 @@ from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.signer import ServiceSigner
 from assent.service.suspended import SuspendedDevices
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Network
 
 __all__ = ["WalletWorker"]
@@ -87,7 +88,7 @@ class WalletWorker:
 
     def has_work(self) -> bool:
         """Return True if a payment or a swap is unfinished. Otherwise, stop following all requests."""
-        if log_stamp(self._datadir) != self._stamp:
+        if (stamp := log_stamp(self._datadir)) != self._stamp and not self._is_unaffected(stamp):
             self._load()
         index = self._wallet.ledger.index
         if any(_needs_following(self._state, payment) for payment in self._state.driven):
@@ -126,6 +127,16 @@ class WalletWorker:
         has_open = any(self._state.holders()) or self._wallet.ledger.index.queue.has_unfinished()
         return bool(self._stamp) and not has_open
 
+    def _is_unaffected(self, stamp: bytes) -> bool:
+        """Return True if a channel wallet's new records concern no transaction, and so can wait for the next sync."""
+        wallet = self._wallet
+        if not is_channel_wallet(wallet.known.wallet.charter) or not wallet.ledger.has_indexed(stamp):
+            return False
+        is_same = (
+            wallet.ledger.stops_and_attempts == self._attempts and self._unusual_records() == self._unusual
+        )
+        return is_same and self._is_at_rest()
+
     def _load(self) -> None:
         """Read the payments, close the requests of stopped ones, and report each new status."""
         ledger = self._wallet.ledger
@@ -137,6 +148,7 @@ class WalletWorker:
             with ledger.limited_to(Extent.ACTIVE):
                 state = self._state = refresh(ledger, *self._due_ids)
             self._stamp, self._version = log_stamp(self._datadir), version
+            self._attempts = ledger.stops_and_attempts
         if state.to_close():
             self._driver.close_requests()
         if state.graph.is_current:

@@ -17,6 +17,7 @@ from assent._client.payment_state.turns import LockTurns
 from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
+from cluster.io.storage.witness import Witness
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.io.walletdb.swaps import Swaps
@@ -129,6 +130,12 @@ class Ledger:
     def synced_s(self) -> int | None:
         """The time of the tip at the last completed sync (0 if it is unknown), or None if there was no such sync."""
         return next((tip_s for (tip_s,) in self.book.rows("SELECT tip_s FROM synced")), None)
+
+    def has_indexed(self, stamp: bytes) -> bool:
+        """Return True if the index has exactly the records of this `log_stamp`. This takes no lock."""
+        return [Head(*row) for row in self.book.rows("SELECT height, hash FROM payment_log")] == [
+            Witness.head_in(stamp)
+        ]
 
     def store_synced(self, tip_s: int) -> None:
         """Store that a sync has reached a tip with this time."""
