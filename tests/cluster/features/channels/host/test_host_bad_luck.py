@@ -59,16 +59,16 @@ def hold(cluster):
     return order, preimage
 
 
-@pytest.mark.parametrize(("quiet_ms", "entries"), [(60_000, 4), (1_000, 5)])
-def test_a_single_payment_takes_four_entries(cluster, monkeypatch, quiet_ms, entries):
-    """It takes one more if its HTLC must wait for the answer to a ping."""
+@pytest.mark.parametrize("quiet_ms", [60_000, 1_000])
+def test_a_single_payment_takes_four_entries(cluster, monkeypatch, quiet_ms):
+    """A quiet peer is pinged while the members judge the payment."""
     monkeypatch.setattr("cluster.features.channels.host.peers.QUIET_MS", quiet_ms)
     cluster.wait(lambda: cluster.now.monotonic_ms > 25_000)  # members that have just started make it wait
     cluster.run(ms=1_500)
     before = state(cluster).height
     assert cluster.pay_invoice(cluster.peer_invoice(MSAT)[0]).preimage
     cluster.wait(lambda: len(cluster.channel.theirs) == 1)
-    assert state(cluster).height == before + entries
+    assert state(cluster).height == before + 4
 
 
 def test_a_preimage_counts_although_the_peer_never_signs_its_fulfil(cluster):
