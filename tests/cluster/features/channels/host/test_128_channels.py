@@ -43,11 +43,12 @@ def test_a_full_wallet_pays_catches_up_its_sleepers_and_exits_without_its_host(m
         lambda: all(len(it.theirs[-1].balances.htlcs) == MAX_HTLCS for it in records.state.channels[:-1])
     )
     assert len(encode(records.state)) > MAX_REPLY_BYTES
-    assert world.pay_invoice(world.peer_invoice(5_000_000)[0]).preimage
     assert len(world.status().state.channels) == len(world.status().channels) == MAX_CHANNELS
 
     world.restart("node5")
     world.wait(lambda: world.member("node5").membership.state == records.state)
+    assert world.pay_invoice(world.peer_invoice(5_000_000)[0]).preimage
+    world.run(ms=1_000)
     world.stop(HOST)
     world.listen("node0").restart("node6")
     world.wait(lambda: world.member("node6").membership.state == records.state)
