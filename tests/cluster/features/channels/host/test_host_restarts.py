@@ -180,7 +180,7 @@ def test_an_exit_resumes_from_the_members_approvals_alone():
 
 
 def test_a_snapshot_keeps_one_record_for_the_state_and_one_for_each_channel():
-    cluster = Cluster().accept()
+    cluster = Cluster(rules=3).accept()
     cluster.exchange()
     cluster.run(ms=3_000)
     before = cluster.status().state

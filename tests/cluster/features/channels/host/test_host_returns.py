@@ -27,12 +27,13 @@ class Restoring(Cluster):
         self.wait(lambda: self.member(name).membership.is_ready and self.hosted().parts.log.is_working)
 
 
-def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_exit():
-    cluster = Restoring(3, 4).accept()
+@pytest.mark.parametrize("rules", [3, 4])
+def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_exit(rules):
+    cluster = Restoring(3, 4, rules=rules).accept()
     before_sats = cluster.balance_sats()
     cluster.restore("node3")
     cluster.wait_until_back("node3")
-    assert cluster.records.state.rules == 3
+    assert cluster.records.state.rules == rules
 
     # It may not vouch yet, so the channel waits for the sleeper, and does not close.
     cluster.stop("node0")

@@ -15,6 +15,7 @@ from cluster.features.channels.host import host as host_module
 from cluster.features.channels.host import peers, ports
 from cluster.features.channels.host.records import HostRecords, Note, Stored
 from cluster.features.channels.protocol.requests import (
+    MAX_SHOWN,
     BookPiece,
     CancelChannel,
     CloseChannel,
@@ -39,7 +40,7 @@ def failure(cluster, sats=SATS):
 
 def is_untouched(cluster):
     status = cluster.status()
-    return status.state.height == 0 and len(status.books) == 1
+    return status.state.height == 1 and len(status.books) == 1  # the first entry is the upgrade
 
 
 def test_a_peer_without_taproot_channels_is_told_by_lnds_flag():
@@ -129,7 +130,7 @@ def test_malformed_and_misplaced_requests_are_refused_and_repeats_change_nothing
         assert cluster.ask(FundChannel(cluster.channel_id, unsigned_tx)).refused is None
         cluster.wait_for(Phase.PENDING)
     assert cluster.close().refused.tag == "channel-phase"
-    assert len(cluster.status().channels) == 1 and cluster.status().state.height == 3
+    assert len(cluster.status().channels) == 1 and cluster.status().state.height == 4
 
 
 def test_an_opening_ends_when_it_is_cancelled_or_the_client_is_gone():
@@ -274,10 +275,10 @@ def test_ended_channels_stay_listed_within_a_bound_and_funded_ones_longest():
         Note(fresh(), peer, 1, True),
         Note(fresh(), peer, 1, True, funding=(fresh(), 0), ended=Phase.CLOSED),
     )
-    failed = [Note(fresh(), peer, 1, True, ended=Phase.FAILED) for _ in range(200)]
+    failed = [Note(fresh(), peer, 1, True, ended=Phase.FAILED) for _ in range(MAX_SHOWN + 70)]
     for note in (live, closed, *failed):
         records.apply(encode(Stored(note)))
-    assert list(records.notes.values()) == [live, closed, *failed[-126:]]
+    assert list(records.notes.values()) == [live, closed, *failed[2 - MAX_SHOWN :]]
     assert not records.needs(encode(Stored(failed[0])))
 
 

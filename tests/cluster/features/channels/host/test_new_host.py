@@ -252,7 +252,7 @@ def test_a_host_cannot_fill_a_members_disk_with_addresses():
 
 
 def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a_member_holds():
-    cluster = noted(Hosts().accept())
+    cluster = noted(Hosts(rules=3).accept())
     records = cluster.hosted().parts.records
     held = Entry(records.state.height + 1, records.certificate)
     unsent = Proposed(replace(held, steps=(Upgrade(PAYMENT_RULES),)))
