@@ -40,8 +40,6 @@ _shared = []
 def cluster():
     """A quiet channel, which must be open and whole after the test. It serves the next test too while it is fit."""
     cluster = _shared.pop() if _shared else Cluster(3, 4).accept()
-    if state(cluster).rules == 1:
-        cluster.invoice(1)
     cluster.run(ms=1_500)
     yield cluster
     cluster.on_message = lambda sender, addressee: None

@@ -22,8 +22,6 @@ _shared = []
 def cluster():
     """A quiet channel that has been upgraded. It serves the next test too, unless its book or balance runs low."""
     cluster = _shared.pop() if _shared else Cluster().accept()
-    if state(cluster).rules == 1:
-        cluster.invoice(1)
     cluster.run(ms=1_500)
     yield cluster
     cluster.on_message = lambda sender, addressee: None

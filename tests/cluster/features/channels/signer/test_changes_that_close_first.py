@@ -103,7 +103,8 @@ def test_a_further_node_joins_the_roster_but_not_the_wallet(cluster):
     cluster.node("node1").members.check(edits)
 
 
-def test_a_member_that_has_not_shown_this_release_holds_the_change_back(cluster, monkeypatch):
+def test_a_member_that_has_not_shown_this_release_holds_the_change_back(monkeypatch):
+    cluster = Changing(3, 4, rules=3).accept()
     monkeypatch.setattr(channels_of(cluster.node("node1")).addresses, "own", Listening())
     assert "older release" in refusal(cluster, change(cluster, ["node3"], node3=Exit.RETIRED))
     assert origins_at(cluster.node("node0")) and not origins_at(cluster.node("node1"))
