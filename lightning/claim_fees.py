@@ -89,10 +89,7 @@ class Pricing:
         outpoints = {source.spend.outpoint for source in duty.sources}
         held = held if held is not None and not outpoints.isdisjoint(claimed_outputs(held.tx)) else None
         self.held = held if held is not None and self._may_confirm(held.tx) else None
-        # A claim that is rebuilt without an input keeps the limit that it had reached.
-        self.steps: int = (
-            0 if held is None or not duty.deadline else self._grown(held) if self.held else held.steps
-        )
+        self.steps: int = self._steps(held) if duty.deadline else 0
         self._local = local
         if local is not None:
             # The peer's commitment may be in no mempool, so blocks without its child show nothing about fees.
@@ -234,13 +231,19 @@ class Pricing:
             return False
         return all(spend.outpoint in coins for spend in tx.inputs[len(claimed) :])
 
-    def _grown(self, held: Held) -> int:
+    def _steps(self, held: Held | None) -> int:
+        if held is not None:
+            # A claim that is rebuilt without an input keeps the limit that it had reached.
+            return self._grown(held.steps, held.tx.fee_sats(), held.height) if self.held else held.steps
+        # A commitment whose own fee pays the bid counts as a claim, or a high rate would stop all growth.
+        return self._grown(0, 0, self._parent_height) if self.duty.parent and self._parent_height else 0
+
+    def _grown(self, steps: int, paid_sats: int, since_height: int) -> int:
         """Count the blocks near the deadline that passed over a signed claim which paid the bid of their time.
 
         Other blocks do not count, or a leader could raise the limit by withholding the signature.
         """
-        steps, paid_sats = held.steps, held.tx.fee_sats()
-        blocks = self._sight.tip - max(held.height, self.duty.deadline - URGENT_BLOCKS)
+        blocks = self._sight.tip - max(since_height, self.duty.deadline - URGENT_BLOCKS)
         last = min(steps + blocks, _MAX_STEPS)
         while steps < last and paid_sats >= self._fee_sats(self._bid_rate(steps), 0):
             steps += 1

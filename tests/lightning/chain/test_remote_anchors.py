@@ -26,7 +26,7 @@ HTLC_SATS = 20_000
 class Race(HtlcWatchers):
     """Members that exit. Their backend takes only the commitment `first`, and its children without a `bad` coin."""
 
-    def __init__(self, parties, folder):
+    def __init__(self, parties, folder, our_feerate=None):
         super().__init__(parties, folder)
         self.feerate, self.child, self.bad = 2_500, None, None
         self.coins = self.give(50_000, 60_000)
@@ -39,7 +39,10 @@ class Race(HtlcWatchers):
             parties.commitment(channel, is_ours=False, number=each.number, balances=each.balances)
             for each in self.channel.theirs
         ]
-        self.ours, self.first = parties.commitment(channel, is_ours=True), self.theirs[0]
+        [ours] = channel.ours
+        balances = replace(ours.balances, feerate=our_feerate or ours.balances.feerate)
+        self.set(ours=(replace(ours, balances=balances),))
+        self.ours, self.first = parties.commitment(channel, is_ours=True, balances=balances), self.theirs[0]
         self.publish(self.ours)
 
     def offer(self, raw):
@@ -110,6 +113,15 @@ def test_children_without_a_parent_cause_no_warning_and_no_doubt_about_coins(wor
 def test_all_children_share_one_coin_and_their_fee_grows_to_half_of_the_htlc(world):
     world.act(14)
     assert {coin for tx in world.broadcast() for coin in fee_coins_of(tx)} == {world.coins[0]}
+    assert 0.45 * HTLC_SATS < world.child.fee_sats() <= HTLC_SATS // 2
+
+
+@pytest.mark.parametrize("is_ours_first", [True, False])
+def test_a_high_rate_in_our_commitment_does_not_keep_the_limit_from_growing(parties, tmp_path, is_ours_first):
+    world = Race(parties, tmp_path, our_feerate=12_500)
+    world.first = world.ours if is_ours_first else world.first
+    world.act(20)
+    assert world.child.inputs[0].txid == world.first.txid()
     assert 0.45 * HTLC_SATS < world.child.fee_sats() <= HTLC_SATS // 2
 
 
