@@ -122,11 +122,16 @@ def check_affordable(channel: Channel, feerate: int) -> None:
 
 
 def most_affordable(channel: Channel) -> int:
-    """Return the highest rate that leaves our reserve when the peer fills its places, or else the present rate."""
+    """Return the highest rate that we may set. The present one is always allowed."""
+    return max(channel.theirs[-1].balances.feerate, covered_feerate(channel))
+
+
+def covered_feerate(channel: Channel) -> int:
+    """Return the highest rate that leaves our reserve when the peer fills its places."""
     balances = capacity.their_next_balances(channel)
     kept_sats = terms_of(channel).theirs.limits.reserve_sats + 2 * ANCHOR_SATS
     weight = _weight(sum(htlc.is_ours for htlc in balances.htlcs) + MAX_HTLCS)
-    return max(balances.feerate, (balances.ours_msat // 1000 - kept_sats) * 1000 // weight)
+    return (balances.ours_msat // 1000 - kept_sats) * 1000 // weight
 
 
 def _weight(outputs: int) -> int:

@@ -17,13 +17,19 @@ _REVIEW_MS = 10_000
 
 
 def wanted_feerate(channel: Channel, reported: int) -> int | None:
-    """Return the nearest rate that members allow, if the reported one differs from the channel's by a quarter."""
-    proposal, present = channel.proposal, channel.theirs[-1].balances.feerate
-    if not reported or 4 * abs(reported - present) < present:
+    """Return the rate to set if the reported one differs by a quarter, or the present one holds back too much.
+
+    A rise takes up to a quarter of what the channel could send, and is lowered once it takes half of what is left.
+    """
+    least, most = channel.proposal.feerate, channel.proposal.bounds.max_feerate
+    present = channel.theirs[-1].balances.feerate
+    if not reported or present == least >= reported:
         return None
-    most = min(proposal.bounds.max_feerate, fee_rates.most_affordable(channel))
-    feerate = max(proposal.feerate, min(reported, most))
-    return None if feerate == present else feerate
+    spare = max(0, fee_rates.covered_feerate(channel) - least)
+    followed = max(least, min(reported, most))
+    feerate = min(followed, least + spare // 4)
+    differs = 4 * abs((reported if feerate == followed else feerate) - present) >= present
+    return feerate if feerate != present and (differs or present > least + spare // 2) else None
 
 
 def _is_ready(hosted: Hosted) -> bool:

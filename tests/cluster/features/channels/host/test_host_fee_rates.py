@@ -15,6 +15,7 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.abilities import abilities_of
 from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.payments import AskQuote, PayInvoices
+from cluster.signer.node.owner_commands import Freeze
 from lightning.log import fee_rates
 from lightning.log.state import SetFee
 from lightning.views import Ending
@@ -177,12 +178,41 @@ def test_we_set_one_rate_in_an_hour_also_across_a_restart():
     reaches(world, 15)
 
 
-def test_a_rise_stops_where_our_balance_still_pays_for_all_htlcs_of_the_peer():
+def test_a_rise_leaves_a_small_channel_most_of_what_it_could_send_and_room_for_all_htlcs_of_the_peer():
     world = funded(100_000)
+    before_msat = ability(world).sendable_msat
     blocks_pay(world, 50)
     world.wait(lambda: rates_heard(world) and world.peer.is_quiet)
-    assert 30 < rates_heard(world)[0] < 50
+    assert 0.75 * before_msat <= ability(world).sendable_msat < before_msat
+    assert pays(world, ability(world).sendable_msat)
     assert {type(each) for each in world.be_paid(world.invoice(9_000_000), *[360_000] * 25)} == {bytes}
+
+
+def test_our_rate_falls_as_our_balance_is_spent_but_not_with_each_payment(no_pause):
+    world = funded(100_000)
+    blocks_pay(world, 15)
+    reaches(world, 15)
+    blocks_pay(world, 50)
+    assert pays(world)
+    world.run(ms=15_000)
+    assert rates_heard(world) == [15]
+    assert pays(world, ability(world).sendable_msat)
+    reaches(world, 10)
+    assert pays(world)
+
+
+def test_a_frozen_wallet_follows_the_rate_is_paid_and_exits_at_it():
+    world = funded()
+    invoice = world.invoice(MSAT)
+    for name in world.node_names:
+        world.answer(name, Freeze(world.group.wallet_id))
+    blocks_pay(world, 30)
+    reaches(world, 30)
+    assert is_paid(world, invoice)
+    reaches(world, 30)
+    world.close(force=True)
+    view = world.finish().view
+    assert view.ending is Ending.OURS and view.returned_sats > SATS - 50_000
 
 
 def test_a_rate_goes_between_the_htlcs_of_waiting_payments():
