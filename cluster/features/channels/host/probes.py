@@ -44,6 +44,8 @@ class Probes:
         self._full_at_ms = wallet.shelves.add("bursts", int)
         """By channel, the wall time at which its burst is whole again."""
         self._admitted: dict[bytes, int] = {}
+        self._settled_at: dict[bytes, int] = {}
+        """By channel, the height of our last `sign` with a settle."""
         self._passes: dict[tuple[bytes, _Reason], int] = {}
 
     def admits(self, hosted: Hosted, talk: Talk) -> bool:
@@ -83,9 +85,13 @@ class Probes:
     def _reasons(self, hosted: Hosted, talk: Talk) -> Iterator[_Reason]:
         """Yield what would be held up by a wait, the cheapest to find first."""
         channel, state = hosted.channel, self._wallet.records.state
+        if any(isinstance(update, Settle) for update in (*channel.acked, *channel.signed)):
+            self._settled_at[channel.id] = channel.signed_at
         yield from _our_updates(channel)
         yield from (("ended", htlc_id) for htlc_id in _ended_ids(channel, talk))
-        yield from (("invoice", payment_hash) for payment_hash in self._receiver.expected(hosted))
+        # All invoices are one reason until one is paid, since a peer may get any number of them for nothing.
+        if any(self._receiver.expected(hosted)):
+            yield "invoice", self._settled_at.get(channel.id, 0)
         yield from (("accepted", htlc_id) for htlc_id in accepted_ids(state, channel.id))
         # Otherwise we can add HTLCs during the wait, and those end it.
         if not queries.may_sign(channel) and queries.spendable_msat(channel):

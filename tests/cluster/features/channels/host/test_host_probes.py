@@ -58,7 +58,8 @@ def test_a_wait_is_no_trouble_and_ends_within_the_pace_and_the_burst_comes_back(
 
 def test_payments_take_nothing_from_the_burst():
     world = Cluster().accept()
-    assert world.be_paid(world.invoice(MSAT)) and world.pay_invoice(world.peer_invoice(MSAT)[0]).preimage
+    assert all(world.be_paid(world.invoice(MSAT)) for _ in range(MAX_PASSES + 1))
+    assert world.pay_invoice(world.peer_invoice(MSAT)[0]).preimage
     assert not world.hosted().parts.shelves["bursts"].open
 
 
@@ -88,6 +89,7 @@ def test_our_payment_ends_the_wait(may_sign):
     """We may not sign while the peer's revocation is behind the commitment that waits."""
     world = Cluster().accept()
     assert world.pay_invoice(world.peer_invoice(MSAT)[0]).preimage  # members judge nothing just after a start
+    world.wait(lambda: len(world.channel.theirs) == 1)
     waiting(world)
     if not may_sign:
         world.peer.add(1)
@@ -174,12 +176,13 @@ def test_neither_a_reconnection_nor_a_restart_refills_the_burst(restarts, has_ru
 
 
 @pytest.mark.parametrize("has_rule", [True, False])
-def test_a_payment_that_the_peer_never_completes_lets_only_a_few_commitments_through(monkeypatch, has_rule):
+def test_payments_that_the_peer_never_completes_let_only_a_few_commitments_through(monkeypatch, has_rule):
     if not has_rule:
         monkeypatch.setattr(probes, "MAX_PASSES", 1_000)
     world = use_burst(Cluster().accept())
     world.peer._on_CommitmentSigned = lambda signed: None
-    world.peer.pay(world.invoice(MSAT).invoice, world.blocks.tip + 147)
+    for invoice in [world.invoice(MSAT) for _ in range(3)]:
+        world.peer.pay(invoice.invoice, world.blocks.tip + 147)
     for _ in range(MAX_PASSES):
         assert goes_on(world)
         world.peer.add(1)
