@@ -18,10 +18,11 @@ LOOK_EVERY_S = 1.0
 
 
 def with_kept(config: Config, kept: Config) -> Config:
-    """Return `config` with the chain backends, the proxy, the oracles and the payers of `kept`."""
+    """Return `config` with the chain backends, the proxy, the oracles, the payers and the history limit of `kept`."""
     door = None
     if kept.door is not None and kept.door.payers is not None:
         door = type(kept.door)(payers=kept.door.payers)
+    config = replace(config, keep_channel_history_ms=kept.keep_channel_history_ms)
     oracles = replace(config, oracle=kept.oracle, oracle_from=kept.oracle_from, oracles=kept.oracles)
     return replace(oracles, chain=kept.chain, socks=kept.socks, door=door)
 

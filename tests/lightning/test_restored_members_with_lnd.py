@@ -2,14 +2,18 @@
 
 import os
 import shutil
+import subprocess
+import sys
 
 import pytest
 from e2e.seed_phrases import seed_phrase
-from worlds.channel_cluster import DEPTH, channel_cluster
+from worlds.channel_cluster import DEPTH, AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd
+from worlds.vss_double import vss_double
 
-from assent.demo.local_cluster import NETWORK
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.reading import read_chain
 
 pytestmark = [
     pytest.mark.slow,
@@ -18,6 +22,19 @@ pytestmark = [
 ]
 
 SATS, PUSH_SATS = 1_000_000, 300_000
+_SHORT_RUNS = """
+import runpy
+from cluster.io.storage import archive
+from lightning.log import deltas
+archive.EVERY = deltas.WHOLE_EVERY = 4
+runpy.run_module("assent", run_name="__main__")
+"""
+
+
+class ShortRuns(AnchoredCluster):
+    def program(self, name):
+        is_deleting = name in ("cellar", COORDINATOR)
+        return [sys.executable, "-c", _SHORT_RUNS] if is_deleting else super().program(name)
 
 
 def status(world, name):
@@ -103,3 +120,46 @@ def test_a_2_of_3_with_a_lost_anchor_closes_with_lnd_by_itself_and_opens_a_new_c
         assert world.balance_sats() >= before_sats + PUSH_SATS - 7_700
         world.accept_from(lnd, SATS, PUSH_SATS)
         be_paid(world, lnd, 10_000)
+
+
+def test_a_member_from_vss_and_a_host_from_a_copy_pay_after_a_deletion(btcd, tmp_path):
+    (root := tmp_path / "cluster").mkdir()
+    with (
+        vss_double() as vss,
+        Lnd(tmp_path / "lnd", btcd) as lnd,
+        channel_cluster(root, btcd, 3, 4, kind=ShortRuns) as world,
+    ):
+        cluster, deleting = world.cluster, ("cellar", COORDINATOR)
+        configure(world, "cellar", f"state_store: {{kind: vss, url: '{vss.url}'}}\n")
+        for name in deleting:
+            cluster.stop(name)
+            configure(world, name, "keep_channel_history: 1s\n")
+            cluster.start(name)
+        world.deal(1)
+        lnd.fund(2 * SATS)
+        channel = world.accept_from(lnd, SATS, PUSH_SATS)
+        for _ in range(6):
+            be_paid(world, lnd, 10_000)
+        cluster.run("cellar", "store", "check", passphrase=True).need()
+
+        words = seed_phrase(cluster, "cellar")
+        for name in deleting:
+            cluster.stop(name)
+            cluster.datadir(name).rename(tmp_path / name)
+        without_index = shutil.ignore_patterns("*.index*")
+        shutil.copytree(tmp_path / COORDINATOR, cluster.datadir(COORDINATOR), ignore=without_index)
+        (root / "cellar.anchor").unlink()
+        typed = "recover", "--from-store", vss.url, "--words-file", str(words), "--kdf-memory", "19"
+        cluster.run("cellar", *typed, passphrase=True).need()
+        configure(world, "cellar", f"anchor: {root / 'cellar.anchor'}\n")
+        places = [DataDir(cluster.datadir(name), NETWORK) for name in deleting]
+        for place in places:
+            assert any(it.record.names_side and not it.record.side for it in read_chain(place.database).rows)
+            assert "keep_channel_history" in place.config_file.read_text()
+        subprocess.run([*cluster.program(CLIENT), "audit", *(place.path for place in places)], check=True)
+        cluster.start(COORDINATOR, "cellar")
+        wait_until_back(world, "cellar")
+        world.returns_to(lnd, channel)
+        be_paid(world, lnd, 20_000)
+        cluster.stop("home", kill=True)
+        be_paid(world, lnd, 30_000)

@@ -52,6 +52,7 @@ def test_only_final_requests_and_expired_unpaid_invoices_go(purse, cluster, monk
     shown["unpaid"]["invoice"], balances = "", cluster.peer.balances
     for _ in ("as it is", "rebuilt"):
         assert {key: purse("invoice", "status", key) for key in lives} == shown
+        assert purse("invoice", "status", texts["unpaid"]) == shown["unpaid"]
         assert not purse("invoice", "create", "5000sat", "--key", "unpaid")["is_new"]
         assert purse("pay", bill, "--key", "bill", "--yes")["preimage"] == preimage.hex()
         purse.lose_database()

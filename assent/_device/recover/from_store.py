@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -42,7 +42,6 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.journal import UsedRecord, WalletRecord
 from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.members import Resumed, SettingsKept, Suspended
@@ -135,7 +134,7 @@ class _VerifiedStore:
             database.append(batch.records)
 
         try:
-            head = _read_whole(self.store, self.sealer, append).position.end
+            head = read_chain(self.store, self.sealer, append).position.end
         except StoreFault as fault:
             raise StateError(
                 f"the state store changed while it was being read: {fault.finding.text}",
@@ -146,22 +145,6 @@ class _VerifiedStore:
                 "the state store changed while it was being read; if the old node is running, stop it permanently",
                 code="state-store-changed",
             )
-
-
-def _read_whole(store: StateStore, sealer: Sealer, take: Callable[[Batch], None]) -> Found:
-    """Read a store like `read_chain`. Raise StoreFault if it lacks side data that none of its records deletes."""
-    gaps = Gaps()
-
-    def check(batch: Batch) -> None:
-        gaps.add(batch.records)
-        take(batch)
-
-    found = read_chain(store, sealer, check)
-    if (height := gaps.first()) is not None:
-        raise StoreFault(
-            Code.DAMAGED, f"the store lacks the data of record {height}, and no record deletes it"
-        )
-    return found
 
 
 def store_location(where: str, store_id: str, token_file: Path | None, ca_file: Path | None) -> StoreLocation:
@@ -210,7 +193,7 @@ def recover_from_store(
         sealer, summary = sealer_of(location, keys), _Summary()
         with closing(open_store(location, keys)) as store:
             try:
-                found = _read_whole(store, sealer, summary.add)
+                found = read_chain(store, sealer, summary.add)
             except NoSuchKey:
                 continue
             except StoreFault as fault:

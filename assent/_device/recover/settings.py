@@ -12,6 +12,7 @@ from cluster.process.config import Config, parse_config
 from cluster.process.kept_configs import with_kept
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.node.kept_settings import Settings
+from policy.profile.units import DURATION
 
 __all__ = ["SettingsRestored", "configs_in", "restored_config", "settings_restored"]
 
@@ -89,6 +90,8 @@ def settings_restored(
 
 
 def _lines(config: Config) -> Iterator[str]:
+    if config.keep_channel_history_ms:
+        yield f"deletes channel history after {DURATION.show(config.keep_channel_history_ms)}"
     if config.chain:
         yield f"gets the chain from {', '.join(map(backend_text, config.chain))}"
     if config.socks:

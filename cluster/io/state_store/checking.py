@@ -80,7 +80,7 @@ def _checked(
         seen, position = look(store, sealer, here)
         finding = judged(seen)
         if finding is None and isinstance(seen, Seen):
-            position = read_chain(store, sealer, take).position
+            position = read_chain(store, sealer, take, is_live=True).position
     except StoreFault as fault:
         return Checked(inventory, Position(), fault.finding)
     except NoSuchKey:

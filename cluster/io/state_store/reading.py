@@ -14,6 +14,7 @@ from cluster.io.state_store.findings import Code, Empty, Seen, StoreFault
 from cluster.io.state_store.protocol import MAX_PAGE, KeyValue, NoSuchKey, StateStore, StoreDamaged, list_all
 from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.log import GENESIS, Head
 
 __all__ = ["Found", "batches_with", "look", "own_names", "read_chain"]
@@ -48,21 +49,35 @@ def look(store: StateStore, sealer: Sealer, start: Head) -> tuple[Seen | Empty, 
     return Seen(stored.head.cluster_id, end, stored.position.head_version, through), stored.position
 
 
-def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None]) -> Found:
+def read_chain(
+    store: StateStore, sealer: Sealer, take: Callable[[Batch], None], *, is_live: bool = False
+) -> Found:
     """Download and verify a remote backup, passing each batch of records to `take` in order.
 
-    Records uploaded after the call began are left out. Raise NoSuchKey if the backup has no table of contents.
+    Records uploaded after the call began are left out; if the store `is_live`, their deletions count all the same.
+    Raise NoSuchKey if the backup has no table of contents.
     """
-    stored = _head_and_last(store, sealer)
-    end = Head()
-    for index in range(stored.head.batches):
-        last = stored.position.last
+    stored, gaps = _head_and_last(store, sealer), Gaps()
+    for batch in _batches(store, sealer, stored, Position().last):
+        gaps.add(batch.records)
+        take(batch)
+    if is_live and gaps.first() is not None:
+        for batch in _batches(store, sealer, _head_and_last(store, sealer), stored.position.last):
+            gaps.add(batch.records[max(0, stored.head.height - batch.first) :])
+    if (height := gaps.first()) is not None and height < stored.head.height:
+        text = f"the store has neither the data of record {height} nor, so far, the record that deletes it"
+        raise StoreFault(Code.DAMAGED, text)
+    return stored
+
+
+def _batches(store: StateStore, sealer: Sealer, stored: Found, first: Batch) -> Iterator[Batch]:
+    end, last = first.begin, stored.position.last
+    for index in range(first.index, stored.head.batches):
         batch = last if index == last.index else _batch(store, sealer, index)[0]
         if batch.begin != end:
             raise StoreFault(Code.MIXED, f"the store's batch {index} does not follow the previous batch")
-        take(batch)
+        yield batch
         end = end.after(batch.records)
-    return stored
 
 
 def batches_with(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from pathlib import Path
 
 __all__ = ["remove_with_logs"]
@@ -10,14 +9,5 @@ __all__ = ["remove_with_logs"]
 
 def remove_with_logs(path: Path) -> None:
     """Delete a database file and its `-wal`, `-shm` and `-journal` files, if they exist."""
-    for leftover in _with_logs(path):
-        leftover.unlink(missing_ok=True)
-
-
-def _with_logs(path: Path) -> Iterable[Path]:
-    return (
-        path,
-        path.with_name(path.name + "-wal"),
-        path.with_name(path.name + "-shm"),
-        path.with_name(path.name + "-journal"),
-    )
+    for suffix in ("", "-wal", "-shm", "-journal"):
+        path.with_name(path.name + suffix).unlink(missing_ok=True)

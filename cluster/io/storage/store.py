@@ -263,6 +263,12 @@ class Store:
         with self._reading():
             return [height for (height,) in db.execute(query, (first, most))] if side_layout(db) else []
 
+    def reusable_bytes(self) -> int:
+        """Return the space that deletions have freed inside the file, which never shrinks."""
+        query = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
+        with self._reading():
+            return int(self._connection.execute(query).fetchone()[0])
+
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
         """Yield a wallet's records of one kind, newest first."""
         self._check_readable()

@@ -90,6 +90,7 @@ class PendingVerification:
         self._connection = connection
         self._upto = upto
         self._head = head
+        self.has_failed = False
 
     @property
     def is_done(self) -> bool:
@@ -98,7 +99,7 @@ class PendingVerification:
 
     def give_up(self) -> None:
         """Skip the remaining records, once a fault has been found and reported."""
-        self._head = self._upto
+        self._head, self.has_failed = self._upto, True
 
     def verify_next(self, count: int) -> None:
         """Verify up to `count` more records. Raise StateError if one is altered or damaged."""

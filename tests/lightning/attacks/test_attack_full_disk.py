@@ -154,7 +154,7 @@ def test_the_process_measures_at_most_once_a_second(monkeypatch, tmp_path, netwo
     usage = SimpleNamespace(total=2**40, free=2**30 - 1)
     monkeypatch.setattr("shutil.disk_usage", lambda path: usage)
     monkeypatch.setenv(RESERVE_VARIABLE, setting)
-    watch = DiskWatch(tmp_path, network)
+    watch = DiskWatch(SimpleNamespace(path=tmp_path, reusable_bytes=int), network)
     assert watch.look(5.0) == Disk(1_023, reserve_mib)
     usage.free = 2**31
     assert [watch.look(now_s).free_mib for now_s in (5.5, 6.0)] == [1_023, 2_048]

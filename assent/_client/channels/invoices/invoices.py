@@ -193,8 +193,9 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
     if stored is None and is_lightning(name):
         invoice = parse_invoice(name, wallet.book.wallet.network)
         stored = index.with_hash(invoice.payment_hash)
-        # Anybody can write an invoice with one of our hashes and another amount.
-        stored = stored if stored is not None and stored.record.invoice == invoice.text else None
+        # Anybody can write an invoice with one of our hashes and another amount. A deleted text was not paid.
+        if stored is not None and stored.record.invoice != invoice.text:
+            stored = None if stored.record.invoice or stored.paid else stored
     elif stored is None and _HASH.fullmatch(name.lower()):
         matches = index.starting_with(name.lower())
         stored = matches[0] if len(matches) == 1 else None

@@ -146,7 +146,8 @@ def _disk_findings(disk: Disk, *, has_coins: bool) -> Iterator[ChannelFinding]:
         "channel-disk-low",
         INFO if not has_coins else CRITICAL if disk.is_full else WARNING,
         f"this node's disk has {disk.free_mib:,} MiB free, so {effect}",
-        f"free at least {disk.wanted_mib - disk.free_mib:,} MiB more, but delete nothing in its data directory",
+        f"free at least {disk.wanted_mib - disk.free_mib:,} MiB more, but delete nothing in its data directory; "
+        "if its channel history fills the disk, shorten `keep_channel_history` in config.yaml and restart it",
     )
 
 

@@ -46,6 +46,8 @@ class HistorySweep:
 
         `copied` is the number of records in the state store. Later ones stay, or it would get them with a gap.
         """
+        if self._store.rest.has_failed:  # reading the damaged record would end the process
+            return False
         snapshot = self._store.snapshot
         if self._next is None:
             if abs(now_ms - self._began_ms) < min(self._keep_ms, PASS_EVERY_MS):

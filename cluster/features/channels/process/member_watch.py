@@ -99,7 +99,7 @@ class MemberWatch:
         node, party, stack = self._node, self._party, self._stack
         self._channels = channels_of(node)
         assert self._channels is not None
-        self._disk = disk_watch.DiskWatch(party.datadir.path, party.config.network)
+        self._disk = disk_watch.DiskWatch(party.store, party.config.network)
         self._sockets = member_sockets.MemberSockets(node, party.config, self._secret_key, self._do)
         stack.callback(self._sockets.links.close)
         self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)

@@ -2,22 +2,27 @@
 
 import sqlite3
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from worlds.audited_worlds import log_of
 from worlds.mirrored import SEALER, WALLET, WRITER, copied, put_back, write
+from worlds.state_stores import KINDS, made_store
 from worlds.waiting import eventually
 
-from assent._device.recover import from_store
 from cluster.errors import StateError, StorageFault
-from cluster.io.state_store import DirectoryStore, StoreUnavailable, writing
-from cluster.io.state_store.findings import StoreFault
+from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
+from cluster.features.channels.process.history import HistorySweep
+from cluster.io.state_store import DirectoryStore, StoreUnavailable, reading, writing
+from cluster.io.state_store.checking import check_against_mark
+from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark_file import MarkFile
 from cluster.io.state_store.mirror import Mirror, RetryDelays
 from cluster.io.state_store.sealing import batch_role
 from cluster.io.storage import side_table
 from cluster.io.storage.reading import read_chain
 from cluster.io.storage.store import Store
+from cluster.process.idle import verify_rest
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.channels import ChannelEntryRecord
 from cluster.protocol.records.deletions import Gaps
@@ -181,11 +186,57 @@ def test_the_state_store_deletes_too_and_cannot_hide_that_behind_an_older_head(p
         sizes = [sum(len(it.value) for it in objects.values()) for objects in (before, copied(remote))]
         assert sizes[1] < sizes[0] / 4
         with Store.create(tmp_path / "restored") as restored:
-            from_store._read_whole(remote, SEALER, lambda batch: restored.append(batch.records))
+            reading.read_chain(remote, SEALER, lambda batch: restored.append(batch.records))
         assert checked(restored.path) == list(store.read())
 
         put_back(remote, before, *(before.keys() - {SEALER.name(batch_role(1))}))
         with pytest.raises(StoreFault):
-            from_store._read_whole(remote, SEALER, lambda batch: None)
+            reading.read_chain(remote, SEALER, lambda batch: None)
         monkeypatch.setattr(Gaps, "first", lambda self: None)
-        assert from_store._read_whole(remote, SEALER, lambda batch: None).head.height == NEWEST + 1
+        assert reading.read_chain(remote, SEALER, lambda batch: None).head.height == NEWEST + 1
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_check_fails_a_store_that_could_not_be_restored(path, tmp_path, kind):
+    with Store.open(path) as store, made_store(kind, tmp_path) as remote:
+        store.append([deletion(*OLD)])
+        records = list(store.read())
+        finding = check_against_mark(remote, SEALER, write(remote, records[:-1])).finding
+        assert finding and finding.code is Code.DAMAGED
+        assert check_against_mark(remote, SEALER, write(remote, records)).finding is None
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_deletion_while_the_store_is_read_is_no_damage(path, tmp_path, kind):
+    def delete(batch):
+        if not batch.index:
+            position = reading.look(remote, SEALER, store.head)[1]
+            later = [*map(entry, range(9)), deletion(*OLD)]
+            remote.put_objects(WRITER.deleting(remote, position, later, 1).items)
+
+    with Store.open(path) as store, made_store(kind, tmp_path) as remote:
+        write(remote, list(store.read()))
+        assert reading.read_chain(remote, SEALER, delete, is_live=True).position.end == store.head
+
+
+def test_a_damaged_archive_is_not_swept_since_reading_it_ends_the_process(path):
+    with closing(sqlite3.connect(path)) as db:
+        db.executescript("UPDATE side SET body = x'00' WHERE height = 0")
+    with Store.open(path) as store:
+        assert verify_rest(store, (faults := []).append) and faults
+        assert not HistorySweep(store, None, 1, None).step(SimpleNamespace(begins_whole=bool), 10**6)
+
+
+def test_a_deletion_gives_a_full_member_room_unless_other_files_have_none(tmp_path, monkeypatch):
+    usage = SimpleNamespace(total=2**40, free=3 * 2**20)
+    monkeypatch.setattr("shutil.disk_usage", lambda path: usage)
+    monkeypatch.setenv(RESERVE_VARIABLE, "4")
+    with Store.create(tmp_path / "records.sqlite3") as store:
+        store.append([entry(0)] * 700)
+        fill(store)
+        watch = DiskWatch(store, "mainnet")
+        assert watch.look(1).is_full
+        store.append([deletion(*range(700))])
+        assert not watch.look(2).is_low
+        usage.free = 2**20
+        assert watch.look(3).is_full
