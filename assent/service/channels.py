@@ -5,6 +5,7 @@ This has a thread of its own, so that neither waits for the chain backend, and n
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 from contextlib import closing
@@ -36,6 +37,9 @@ __all__ = ["ChannelWorker", "drive_channels"]
 
 _BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
 """The shortest pause between rounds. What arrives meanwhile shares the next round's commits."""
+
+_PING_LATER_S = 3.0
+"""While no news is expected, the client pings every 5 s, since after 6 s it would turn to another coordinator."""
 
 _GATHER_S = 0.01
 _LOOK_EVERY_S, _CHECK_EVERY_S = 1.0, 10.0
@@ -87,7 +91,8 @@ class ChannelWorker:
         is_open = bool(channels.requested()) or next(channels.waiting_tokens(), None) is not None
         must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed
         look_at = self._look_at if must_look else max(self._look_at, self._invoices.due_at)
-        return min(look_at, self._capacity.due_at, self._line.due_at)
+        expects_news = look_at < math.inf or self._capacity.is_asking
+        return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))
 
     def _report_leftovers(self, stamp: bytes) -> None:
         """Index and report what a killed process, or a token's revocation, has stored."""

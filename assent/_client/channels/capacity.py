@@ -55,6 +55,11 @@ class CapacityWatch:
         self._reader, self._awaits_pieces = StatusReader(), False
         self._is_outdated = False
 
+    @property
+    def is_asking(self) -> bool:
+        """True while an answer is awaited."""
+        return self._call is not None
+
     def step(self, *, has_changed: bool) -> None:
         """Store an answer, and ask again if that is due. `has_changed` means that a payment has just moved on."""
         now_s = time.monotonic()
