@@ -9,7 +9,7 @@ from collections.abc import Callable
 from enum import StrEnum
 
 from lightning.group import Group
-from lightning.log.capacity import LOW_BOOK_LOCKS, is_book_low
+from lightning.log.capacity import is_book_low
 from lightning.log.mutual import is_quiet
 from lightning.log.receiving import REACH_BLOCKS, blocks_needed
 from lightning.log.returning import sure_members
@@ -33,8 +33,6 @@ MAX_CLOSE_FEERATE = 12_500
 
 RENEW = "replace it with `assent channel renew ID`"
 
-_WARNING_SHARE, _WARNING_DAYS, _DAY_BLOCKS = 8, 14, 144
-
 
 class Reason(StrEnum):
     """Why a channel closes by itself. The values complete "the channel closes because"."""
@@ -47,27 +45,6 @@ class Reason(StrEnum):
 def locks_left(channel: Channel) -> int:
     """Return how many exit locks the channel's book has left. Each commitment takes one, so they run out first."""
     return (1 << channel.proposal.book.bits) - channel.next_signers.exit_lock.number
-
-
-def book_warning(channel: Channel, tip: int) -> str | None:
-    """Return a line for the owners of an open channel with an eighth of its book left, or with half and two weeks.
-
-    The days follow from the pace since the channel's first block. `tip` is 0 if it is unknown.
-    """
-    usable, left = (1 << channel.proposal.book.bits) - LOW_BOOK_LOCKS, locks_left(channel) - LOW_BOOK_LOCKS
-    if channel.stage is not Stage.FUNDED or left > usable // 2:
-        return None
-    if left <= 0:
-        return f"its book is nearly used up, so it takes no payments and closes by itself; {RENEW}"
-    age_blocks = tip - channel.proposal.birth_height
-    days = left * age_blocks // ((usable - left) * _DAY_BLOCKS) if age_blocks > 0 else None
-    if left > usable // _WARNING_SHARE and (days is None or age_blocks < _DAY_BLOCKS or days > _WARNING_DAYS):
-        return None
-    life = f"about {max(1, left // 2):,} more payments"
-    if days is not None:
-        time = {0: "less than a day", 1: "about a day"}.get(days, f"about {days:,} days")
-        life = f"{time} at its average pace, or {life}"
-    return f"its book lasts for {life}, then it closes by itself; {RENEW}"
 
 
 def reason_to_close(group: Group, state: State, channel: Channel) -> Reason | None:

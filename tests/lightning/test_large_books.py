@@ -25,7 +25,7 @@ from lightning.bolt3 import shachain
 from lightning.book import BOOK_TAG, BookHeader, ProvenLock, Purpose, check_proven, dealer_message, lock_label
 from lightning.book_index import IndexedBook
 from lightning.dealing import BLOCK_BYTES, BLOCK_LOCKS, Dealing, deal, lock_levels, merkle_root
-from lightning.log.closing_duty import book_warning
+from lightning.log.book_life import book_warning
 from lightning.log.opening import check_proposal
 from lightning.log.state import State
 from lightning.values import decode, encode

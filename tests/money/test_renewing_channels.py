@@ -2,15 +2,15 @@
 
 import re
 import shutil
-from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_client import lay_down
+from worlds.channel_client import Purse, lay_down
 from worlds.channel_savings import Saver, Unopened
 from worlds.channels import ADDRESS, SATS
 from worlds.forwarding import send_terms
 from worlds.homely import PASS
+from worlds.mainnet_channels import MainnetCluster
 from worlds.nested import fresh
 from worlds.two_channels import ManyChannels
 
@@ -19,8 +19,10 @@ from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.renewal import renewing
 from cluster.errors import ChainError, PeerError, Refused, UsageError, Waiting
+from cluster.features.channels.host.invoices import Invoices
+from cluster.features.channels.protocol.books import ReserveBook
 from cluster.features.channels.protocol.requests import OpenChannel
-from lightning.dealing import deal
+from lightning.dealing import Book, deal
 from lightning.log.tags import Tag
 
 pytestmark = pytest.mark.slow
@@ -187,20 +189,28 @@ def test_a_wallet_with_one_coin_is_told_the_small_one_that_the_old_channel_needs
     assert empty.renew(fails=WAITS)["successor"]
 
 
-def test_a_client_that_may_not_deal_names_the_book_and_goes_on_once_it_is_there(ours, monkeypatch):
-    def refuse(*_):
-        raise Refused("deal on another device", code="channels-on-mainnet")
+class BesideTheHost(MainnetCluster):
+    user = "coord-client"
 
-    monkeypatch.setattr(books, "check_dealer", refuse)
-    ours.cluster.upload(1)
-    assert "`--bits 10`" in ours.renew("--bits", "10", fails=Refused.exit_code)["text"]
-    dealer = ours.keys.identity()
-    Path("large.book").write_bytes(
-        deal("regtest", ours.cluster.group.key, 10, dealer.public, dealer.sign, fresh())
-    )
-    ours.channel("upload", "large.book")
-    ours.renew("--bits", "10", fails=WAITS)
-    assert ours.cluster.channel.proposal.book.bits == 10
+    def __init__(self):
+        super().__init__()
+        self.cap(3 * SATS).trust_all_dealers().linked()
+
+
+def test_on_mainnet_a_client_beside_the_host_names_the_book_and_goes_on_once_it_is_there(
+    tmp_path, monkeypatch, capsys
+):
+    cluster = lay_down(tmp_path, monkeypatch, BesideTheHost)
+    user = Purse(cluster, tmp_path, monkeypatch, capsys)
+    renew = "channel", "renew", cluster.channel.id.hex(), "--bits", "10", "--wait", "0s", *PASS
+    cluster.upload(1)
+    error = user(*renew, fails=Refused.exit_code)["error"]
+    assert error["code"] == "channels-on-mainnet" and "`--bits 10`" in error["text"]
+    dealer, key = cluster.seats["client"].identity, cluster.group.key
+    book = Book.read(deal("mainnet", key, 10, dealer.public, dealer.sign, fresh()), "mainnet", key)
+    cluster.books[book.header.id] = book
+    user(*renew, fails=WAITS)
+    assert cluster.status().reserved_books == (ReserveBook(book.header.id, cluster.peer.node_id),)
 
 
 def test_the_peer_funds_the_successor_of_its_channel_and_older_invoices_are_waited_for(theirs):
@@ -218,6 +228,28 @@ def test_the_peer_funds_the_successor_of_its_channel_and_older_invoices_are_wait
     side.pay(early["invoice"], theirs.cluster.blocks.tip + 147)
     theirs.cluster.wait(lambda: side.is_quiet)
     assert theirs.renew()["new"]["id"] == successor and not theirs.sent
+
+
+def test_the_invoices_of_another_client_are_waited_for_until_they_expire(theirs, monkeypatch):
+    cluster, add = theirs.cluster, Invoices.add
+
+    def invoice_of_another(life):
+        shutil.copytree("client", "before")
+        with monkeypatch.context() as patch:
+            patch.setattr(Invoices, "add", lambda self, asked, _: add(self, asked, b"o" * 32))
+            theirs("invoice", "create", "5000sat", "--expires", life)
+        shutil.rmtree("client")
+        shutil.move("before", "client")
+
+    monkeypatch.setattr("cluster.features.channels.host.hints._EXPIRY_STEP_S", 10)
+    invoice_of_another("2m")
+    theirs.renew(fails=WAITS)
+    theirs.peer_opens()
+    theirs.confirm()
+    invoice_of_another("1h")
+    assert "another client's invoices" in theirs.renew(fails=WAITS)["text"]
+    cluster.run(ms=130_000)
+    assert theirs.renew()["old"]["closing_txid"]
 
 
 def test_a_peers_channel_replaces_only_one_channel_and_only_if_it_is_new(theirs):

@@ -50,14 +50,16 @@ _WITH_KEYS = ("pay", "cancel", "bump", "invoice")
 
 
 class Hosted(Cluster):
-    """`lie(news)` returns what the host tells the client instead, or None for silence."""
+    """`lie(news)` returns what the host tells the client instead, or None for silence. `user` is that client."""
+
+    user = "client"
 
     def __init__(self, *args, **options):
         self.inboxes, self.lie = [], None
         super().__init__(*args, **options)
 
     def deliver(self, envelope):
-        if self.inboxes and envelope.addressee == "client":
+        if self.inboxes and envelope.addressee == self.user:
             told = self._lied(envelope) if self.lie and envelope.kind is Kind.CHANNEL_NEWS else envelope
             sender = self.seats[envelope.sender].identity.public
             for inbox in self.inboxes if told else ():
@@ -87,7 +89,7 @@ class _Link:
         return arrived
 
     def send(self, addressee, letter, signature):
-        self.cluster.deliver(Envelope("client", self.cluster._by_key[addressee], letter, signature))
+        self.cluster.deliver(Envelope(self.cluster.user, self.cluster._by_key[addressee], letter, signature))
         return True
 
     def close(self):
@@ -100,23 +102,23 @@ def lay_down(root, patch, kind=Hosted):
     cluster.savings = cluster.make_wallet(1)
     if cluster.books:
         send_terms(cluster.accept())
-    cluster.stop("client")
+    cluster.stop(cluster.user)
     patch.chdir(root)
     (root / "pass").write_text("correct horse\n")
     (root / "pass").chmod(0o600)
-    assert (
-        run(
-            ["init", "--role", "client", "--name", "client", "--datadir", "made", "--kdf-memory", "19", *PASS]
-        )
-        == 0
-    )
-    datadir, [entry] = DataDir(root / "made", "regtest"), cluster.roster.clients
+    who = "--role", "client", "--name", cluster.user, "--network", cluster.network
+    assert run(["init", *who, "--datadir", "made", "--kdf-memory", "19", *PASS]) == 0
+    datadir = DataDir(root / "made", cluster.network)
+    if cluster.network == "mainnet":
+        config = datadir.path / "config.yaml"
+        config.write_text(config.read_text().replace("allow_mainnet: false", "") + "allow_mainnet: true\n")
+    [entry] = (each for each in cluster.roster.clients if each.name == cluster.user)
     part = replace(
         read_public_part(public_file(datadir).read_bytes()),
         identity=entry.identity,
         transport=entry.transport,
     )
-    public_file(datadir).write_bytes(write_public_part(part, cluster.seats["client"].identity))
+    public_file(datadir).write_bytes(write_public_part(part, cluster.seats[cluster.user].identity))
     with opened(datadir, "client") as party:
         party.append_records(RosterRecord(cluster.now.wall_ms, encode(cluster.roster)))
         party.store.append(cluster.seats["client"].disk)
@@ -130,9 +132,9 @@ class Purse:
         patch.chdir(root)
         shutil.rmtree("client", ignore_errors=True)
         shutil.copytree("made", "client")
-        self.cluster, self.capsys, self.datadir = cluster, capsys, DataDir(root / "client", "regtest")
+        self.cluster, self.capsys, self.datadir = cluster, capsys, DataDir(root / "client", cluster.network)
         self.node, self.said, self.out = PaperNode(1), "", ""
-        identity = cluster.seats["client"].identity
+        identity = cluster.seats[cluster.user].identity
         self.keys = SimpleNamespace(identity=lambda: identity, transport=lambda: SimpleNamespace(secret=b""))
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
         patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)

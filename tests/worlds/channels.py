@@ -99,6 +99,9 @@ class Shelf(dict):
     def book(self, group, book_id):
         return self.get(book_id)
 
+    def check_space(self, group, bits, count):
+        pass
+
     def add_piece(self, group, header, offset, data):
         self[header.id] = Book.read(data, group.network, group.key)
         return len(data)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from msgspec import Struct
 from msgspec.structs import replace
 
-from assent._client.channels.books import ensure_book, needs_book
+from assent._client.channels.books import check_can_deal, ensure_book, needs_book
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
@@ -19,6 +19,7 @@ from assent._client.channels.reserve import reserve_sats
 from assent._client.session import ClientSession
 from cluster.errors import PeerError, Refused, UsageError, one_line
 from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels, OfferRule
+from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status
 from cluster.io.transport import listening_at
 from policy.profile.wording import sats
@@ -90,9 +91,11 @@ def accept_channels(
     status = link.demand()
     _amount_sats(_account(link, status).rule, invitation.sats)
     check_opening(link, status)
-    needs_book(link, status, client.keys.identity().public, size)
+    taker = Taker(None if invitation.peer is None else invitation.peer.node_id, we_fund=False)
+    if needs_book(link, status, client.keys.identity().public, size, taker):
+        check_can_deal(client, link, status, size)
     asked = _request(link, status, invitation)
-    status = ensure_book(client, link, _change(link, asked), size)
+    status = ensure_book(client, link, _change(link, asked), size, taker)
     account, address = _account(link, status), "" if invitation.peer else asked.address
     rule = account.rule
     return replace(

@@ -21,6 +21,7 @@ from assent._client.channels.mainnet import check_dealer
 from assent._client.session import ClientSession
 from assent.events import Event, Progress
 from cluster.errors import ConfigError, Misbehaviour, PeerError, Refused, StateError, UsageError
+from cluster.features.channels.protocol.books import CheckSpace, ReserveBook, Taker
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.host_requests import AskHost
 from cluster.features.channels.protocol.mainnet import dealer_fault
@@ -51,6 +52,7 @@ __all__ = [
     "ensure_book",
     "needs_book",
     "parse_dealing_key",
+    "reserve_book",
     "restore_books",
     "upload_book",
     "verified_book",
@@ -58,6 +60,7 @@ __all__ = [
 
 ANY_BOOK = BookSize()
 
+_ANY_OFFER = Taker(None, we_fund=False)
 _DEALING_KEY = re.compile(r"([a-z0-9]{1,20}):(0[23][0-9a-f]{64})")
 _NOT_TAKEN = "the host did not take the book"
 _MAX_SETBACKS = 3
@@ -83,29 +86,46 @@ class BookPlanned(Event, frozen=True):
         return f"dealing a book of {self.bits} bits ({megabytes(file_bytes(self.bits))}), for {self.life}"
 
 
-def needs_book(link: HostLink, status: Status, dealer: bytes, size: BookSize = ANY_BOOK) -> bool:
-    """Return True if the host has no book that the members accept. Then raise Refused unless `dealer` may deal."""
-
-    def may_deal(key: bytes) -> bool:
-        is_named = status.dealers is None or key in status.dealers
-        return is_named and not dealer_fault(link.roster, link.host().identity, key)
-
-    cap = status.book_bits or MAX_BITS
-    if any(may_deal(book.dealer) and size.least_bits <= book.bits <= cap for book in status.books):
+def needs_book(
+    link: HostLink, status: Status, dealer: bytes, size: BookSize = ANY_BOOK, taker: Taker = _ANY_OFFER
+) -> bool:
+    """Return True if the host has no book for this channel. Then raise Refused unless `dealer` may deal."""
+    if _ready_book(link, status, size, taker):
         return False
     check_not_lost(link, status)
     bits = allowed_bits(status, size)
     try:
-        _check_may_deal(link, status, dealer, [key for key in status.dealers or () if may_deal(key)])
+        _check_may_deal(link, status, dealer)
     except Refused as error:
-        if size.least_bits > MIN_BITS:
+        if bits > MIN_BITS and size.bits:
             error.args = (f"{error}; the book needs `--bits {bits}`",)
+        elif kept := _accepted_books(link, status):
+            error.args = (f"{error}; to use the large book that the host has, add `--bits {kept[0].bits}`",)
         raise
     check_room(status, 1)
     return True
 
 
-def _check_may_deal(link: HostLink, status: Status, dealer: bytes, accepted: list[bytes]) -> None:
+def _ready_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -> BookHeader | None:
+    """Return the book for a channel. One that is not meant for it serves only if its exact size is asked for."""
+    reserved = {each.book: each.peer for each in status.reserved_books}
+    for book in taker.in_order(_accepted_books(link, status), reserved):
+        if book.bits == size.bits or (book.bits > (size.bits or 0) and taker.may_take(book, reserved)):
+            return book
+    return None
+
+
+def _accepted_books(link: HostLink, status: Status) -> list[BookHeader]:
+    cap = status.book_bits or MAX_BITS
+    return [book for book in status.books if book.bits <= cap and _may_deal(link, status, book.dealer)]
+
+
+def _may_deal(link: HostLink, status: Status, dealer: bytes) -> bool:
+    is_named = status.dealers is None or dealer in status.dealers
+    return is_named and not dealer_fault(link.roster, link.host().identity, dealer)
+
+
+def _check_may_deal(link: HostLink, status: Status, dealer: bytes) -> None:
     check_dealer(link, dealer)
     if status.dealers is None:
         raise Refused(
@@ -114,7 +134,9 @@ def _check_may_deal(link: HostLink, status: Status, dealer: bytes, accepted: lis
             code="channel-refused",
         )
     if dealer not in status.dealers:
-        others = " or ".join(map(link.roster.name_of, accepted))
+        others = " or ".join(
+            link.roster.name_of(key) for key in status.dealers if _may_deal(link, status, key)
+        )
         advice = f"run `assent channel deal` on {others}, or add" if others else "add"
         raise Refused(
             f"the host has no usable book, and `{link.roster.name_of(dealer)}` may not deal one; {advice} this device "
@@ -143,19 +165,34 @@ def allowed_bits(status: Status, size: BookSize) -> int:
 def check_can_deal(
     client: ClientSession, link: HostLink, status: Status, size: BookSize, count: int = 1
 ) -> None:
-    """Raise ClusterError unless the members allow books of this size, and they fit on this device's disk."""
+    """Raise ClusterError unless the members allow books of this size, and they fit here and at the host."""
     bits = allowed_bits(status, size)
     if (count := count - len(_unsent(client, link, status, bits))) > 0:
-        check_disk(BookCopies(client.party.datadir, link.wallet.wallet_id).made_directory(), bits, count)
+        _check_disks(link, status, BookCopies(client.party.datadir, link.wallet.wallet_id), bits, count)
 
 
-def ensure_book(client: ClientSession, link: HostLink, status: Status, size: BookSize = ANY_BOOK) -> Status:
-    """Deal and upload a book if `needs_book`, and return the newest status."""
-    if not needs_book(link, status, client.keys.identity().public, size):
+def _check_disks(link: HostLink, status: Status, copies: BookCopies, bits: int, count: int = 1) -> None:
+    check_disk(copies.made_directory(), bits, count)
+    if status.acceptance is not None:
+        link.demand(Request(CheckSpace(bits, count)), "no book was dealt")
+
+
+def ensure_book(
+    client: ClientSession, link: HostLink, status: Status, size: BookSize, taker: Taker
+) -> Status:
+    """Deal and upload a book if `needs_book`, reserve it, and return the newest status."""
+    if needs_book(link, status, client.keys.identity().public, size, taker):
+        client.progress(DealingStarted())
+        deal_and_upload(client, link, status, size)
+        status = link.ask()
+    return reserve_book(link, status, size, taker)
+
+
+def reserve_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -> Status:
+    """Have the host keep a ready book for this channel if a size is asked for, and return the newest status."""
+    if not size.bits or status.acceptance is None or not (book := _ready_book(link, status, size, taker)):
         return status
-    client.progress(DealingStarted())
-    deal_and_upload(client, link, status, size)
-    return link.ask()
+    return link.demand(Request(ReserveBook(book.id, taker.peer)), "no book was reserved")
 
 
 def deal_and_upload(client: ClientSession, link: HostLink, status: Status, size: BookSize) -> BookInfo:
@@ -165,8 +202,8 @@ def deal_and_upload(client: ClientSession, link: HostLink, status: Status, size:
     for path in _unsent(client, link, status, bits):
         if info := _upload_copy(link, path, datadir, progress):
             return info
-    check_disk(directory := copies.made_directory(), bits)
-    with unfinished_book(directory, bits) as file:
+    _check_disks(link, status, copies, bits)
+    with unfinished_book(copies.made_directory(), bits) as file:
         header = deal_book(
             file, group.network, group.key, replace(size, bits=bits), client.keys.identity(), progress
         )

@@ -118,7 +118,9 @@ def health_of(
             for hosted in status.channels
             if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
         ),
-        books=books_of(exits, status.tip),
+        books=books_of(
+            exits, status.tip, {it.channel: it.facts.locks_a_day for it in status.channels if it.facts}
+        ),
         is_handing_over=state.retiring is not None,
         has_host=True,
         needs_host=_needs_host(group, roster, status),

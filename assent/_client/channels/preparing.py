@@ -12,7 +12,7 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
-from assent._client.channels.books import ANY_BOOK, check_can_deal, ensure_book, needs_book
+from assent._client.channels.books import ANY_BOOK, check_can_deal, ensure_book, needs_book, reserve_book
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import OpeningPlanned
 from assent._client.channels.following import LEAST_STEP_S, step_s
@@ -27,6 +27,7 @@ from assent._client.fees import Fee, choose_rate
 from assent._client.payments.command import PaymentCommand
 from assent.events import Event, Level
 from cluster.errors import ChainError, ClusterError, Refused, Waiting
+from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
@@ -149,6 +150,7 @@ class Preparation:
     def __init__(self, command: PaymentCommand, opening: Opening, funding: Funding) -> None:
         self._command, self._opening, self._funding = command, opening, funding
         self._wallet, self._name = command.wallet, command.wallet.known.wallet.charter.name
+        self._taker = Taker(opening.peer.node_id, we_fund=True)
         self.rate_kvb = 0
         self.shown: Draft | None = None
         self._left_sats = 0
@@ -201,8 +203,10 @@ class Preparation:
             self._show(*preview)
         if deals:
             started = time.monotonic()
-            ensure_book(self._command.unlock(), link, status, self._opening.book)
+            ensure_book(self._command.unlock(), link, status, self._opening.book, self._taker)
             self._command.extend_wait(time.monotonic() - started)
+        elif not is_asked:
+            reserve_book(link, status, self._opening.book, self._taker)
         return None
 
     # The members, the peer and the book.
@@ -217,7 +221,7 @@ class Preparation:
         ):
             return False  # the host refuses before any coins move, and knows better why
         client, size = self._command.unlock(), self._opening.book
-        if deals := needs_book(link, status, client.keys.identity().public, size):
+        if deals := needs_book(link, status, client.keys.identity().public, size, self._taker):
             check_can_deal(client, link, status, size)
         return deals
 

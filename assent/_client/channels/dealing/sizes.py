@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from frost.locks import LOCK_SIZE
-from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS
+from lightning.book import DEFAULT_BITS, MAX_BITS
 from lightning.log.capacity import LOW_BOOK_LOCKS
 
 __all__ = ["LEAST_DAYS", "BookSize", "file_bytes", "megabytes", "size_for"]
@@ -19,10 +19,9 @@ _MOST_LOCKS_A_DAY = 310_000
 
 @dataclass(frozen=True, slots=True)
 class BookSize:
-    """A book of `bits` is dealt unless one of `least_bits` is ready. Without `bits`, it is of the usual size."""
+    """A book of `bits` is dealt unless one at least as large is ready. Without `bits`, it is of the usual size."""
 
     bits: int | None = None
-    least_bits: int = MIN_BITS
     payments_a_day: int = 0
 
     def under(self, cap: int) -> int:
@@ -42,7 +41,7 @@ def size_for(payments_a_day: int) -> BookSize:
     """Return the smallest size from the usual one up that lasts for `LEAST_DAYS`, or else the largest."""
     lasting = (bits for bits in range(DEFAULT_BITS, MAX_BITS) if _days(bits, payments_a_day) >= LEAST_DAYS)
     bits = next(lasting, MAX_BITS)
-    return BookSize(bits, bits, payments_a_day)
+    return BookSize(bits, payments_a_day)
 
 
 def file_bytes(bits: int) -> int:

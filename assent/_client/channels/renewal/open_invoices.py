@@ -1,4 +1,4 @@
-"""Finds this client's open invoices that could not be paid without a channel. No hint can be added to them."""
+"""Finds the open invoices that could not be paid without a channel. No hint can be added to them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.features.channels.protocol.requests import Status
 from lightning.invoices import read_payable
 from taproot.invoices import NotProven
 
-__all__ = ["depending_on"]
+__all__ = ["depending_on", "others_until_s"]
 
 _PAGE = 1_000
 
@@ -20,7 +20,7 @@ _PAGE = 1_000
 def depending_on(
     wallet: SyncedWallet, status: Status, channels: Sequence[Channel], old: Channel
 ) -> list[OwnInvoice]:
-    """Return the open invoices that name `old`, and whose amount the other channels that they name cannot receive."""
+    """Return this client's open invoices that name `old`, and whose amount their other channels cannot receive."""
     scids = {it.channel.hex(): int.from_bytes(it.facts.scid) for it in status.channels if it.facts}
     others = {(it.peer, scids.get(it.id)): it.receivable_msat for it in channels if it.id != old.id}
     needing = []
@@ -29,9 +29,17 @@ def depending_on(
             paths = read_payable(invoice.invoice, wallet.known.wallet.charter.network).hints
             named = {(path[-1].source.hex(), path[-1].scid) for path in paths if path}
             is_covered = sum(others.get(key, 0) for key in named) >= invoice.amount_msat
-            if (old.peer, scids.get(old.id)) in named and not is_covered:
+            # A new host may not know the short id yet.
+            names_old = any(peer == old.peer and scids.get(old.id) in {None, 0, scid} for peer, scid in named)
+            if names_old and not is_covered:
                 needing.append(invoice)
     return needing
+
+
+def others_until_s(status: Status, old: Channel, client: bytes) -> int:
+    """Return the Unix time until which the host says that invoices of other clients may need `old`, or 0."""
+    facts = (it.facts for it in status.channels if it.facts and it.channel.hex() == old.id)
+    return max((until_s for it in facts for until_s, key in it.invoiced if key != client), default=0)
 
 
 def _open(wallet: SyncedWallet) -> Iterator[OwnInvoice]:

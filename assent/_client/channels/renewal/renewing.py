@@ -23,7 +23,7 @@ from assent._client.channels.opening import Opening, open_channel
 from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
 from assent._client.channels.renewal.events import RenewalPlanned, RenewalWaits
-from assent._client.channels.renewal.open_invoices import depending_on
+from assent._client.channels.renewal.open_invoices import depending_on, others_until_s
 from assent._client.channels.renewal.successors import ENDING, Invitations, Successor, funded_successor
 from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent._client.channels.warnings import ChannelWarningCode
@@ -31,6 +31,7 @@ from assent._client.fees import Fee
 from assent._client.payments.command import PaymentCommand
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
+from cluster.features.channels.protocol.books import Taker
 from curve import tagged_hash
 from policy.judging import channel_tags
 from policy.profile.wording import sats
@@ -218,9 +219,8 @@ class _Renewer:
     def _book(self) -> BookSize:
         size, channel = self._renewal.book, self._status.state.channel(bytes.fromhex(self.old.id))
         if size.bits or channel is None:
-            return replace(size, least_bits=size.bits or size.least_bits)
-        bits = min(channel.proposal.book.bits, self._status.book_bits or channel.proposal.book.bits)
-        return BookSize(bits, bits)
+            return size
+        return BookSize(min(channel.proposal.book.bits, self._status.book_bits or channel.proposal.book.bits))
 
     def _fund(self, payment_id: bytes, amount_sats: int) -> None:
         old, peer = self.old, bytes.fromhex(self.old.peer)
@@ -252,15 +252,15 @@ class _Renewer:
         invitations.invite(amount_sats, channels)
 
     def _prepare_for_peer(self, amount_sats: int) -> None:
-        status = self._status
+        status, taker = self._status, Taker(bytes.fromhex(self.old.peer), we_fund=False)
         with self._link() as link:
             line = peer_command(link, status, bytes.fromhex(self.old.peer), amount_sats)
-            needs_book(link, status, self._client.keys.identity().public, self._book())
+            needs_book(link, status, self._client.keys.identity().public, self._book(), taker)
             if status.acceptance and status.acceptance.missing_sats:
                 self._wallet.progress(ReserveShort(status.acceptance.missing_sats, self._listing.wallet))
             self._command.ask_to_confirm()
             started = time.monotonic()
-            ensure_book(self._client, link, status, self._book())
+            ensure_book(self._client, link, status, self._book(), taker)
             self._command.extend_wait(time.monotonic() - started)
         self._peer_command = line
 
@@ -306,14 +306,19 @@ class _Renewer:
         if self.old.phase is not ChannelPhase.OPEN:
             return ""
         refresh_invoices(self._client, self._wallet)
-        if not (invoices := depending_on(self._wallet, self._status, self._listing.channels, self.old)):
+        own = depending_on(self._wallet, self._status, self._listing.channels, self.old)
+        others_s = others_until_s(self._status, self.old, self._client.keys.identity().public)
+        if last := max(own, key=lambda invoice: invoice.expires_ms, default=None):
+            reason, until_s = (
+                f"open invoices need it, the last ({last.payment_hash[:12]})",
+                last.expires_ms // 1000,
+            )
+        elif others_s > time.time():
+            reason, until_s = "another client's invoices, if unpaid, need it", others_s
+        else:
             return ""
-        last = max(invoices, key=lambda invoice: invoice.expires_ms)
-        until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(last.expires_ms // 1000))
-        return (
-            f"open invoices need it, the last ({last.payment_hash[:12]}) until {until}; to give them up, run "
-            f"`assent channel close {short_id(self.old)}`"
-        )
+        until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(until_s))
+        return f"{reason} until {until}; to give them up, run `assent channel close {short_id(self.old)}`"
 
 
 def _ended(successor: Successor) -> Refused:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
 from lightning.group import Group
 from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, overdue
-from lightning.log.closing_duty import book_warning, locks_left
+from lightning.log.book_life import book_warning
+from lightning.log.closing_duty import locks_left
 from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.returning import sure_members
@@ -48,10 +49,15 @@ def late_duty(channel: Channel, duty: str, blocks: int, *, is_signed: bool) -> I
         yield LateDuty(channel.id.hex(), duty, blocks, is_signed)
 
 
-def books_of(channels: Iterable[Channel], tip: int) -> tuple[ChannelBook, ...]:
+def books_of(
+    channels: Iterable[Channel], tip: int, locks_a_day: Mapping[bytes, int]
+) -> tuple[ChannelBook, ...]:
     """Return what is left of the books of those channels that are funded."""
     funded = (channel for channel in channels if channel.stage is Stage.FUNDED)
-    return tuple(ChannelBook(it.id.hex(), locks_left(it), book_warning(it, tip) or "") for it in funded)
+    return tuple(
+        ChannelBook(it.id.hex(), locks_left(it), book_warning(it, tip, locks_a_day.get(it.id, 0)) or "")
+        for it in funded
+    )
 
 
 def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[int], fee_rate: int) -> int:

@@ -105,7 +105,9 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         exit_coins_missing_sats=None
         if gate.on_chain is None
         else max((missing_sats(membership.state, *case, exit_rate(profile)) for case in cases), default=0),
-        books=books_of(unspent, gate.tip),
+        books=books_of(
+            unspent, gate.tip, {it.id: member.closes.paces.locks_a_day(it, gate.tip) for it in unspent}
+        ),
         has_host=hearing.unless_starting(hearing.has_host()),
         needs_host=addresses.standing(membership.wallet_id).advice(node.roster.name_of),
         cannot_listen="" if addresses.own is None else addresses.own.trouble,

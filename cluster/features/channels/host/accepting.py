@@ -50,7 +50,8 @@ def _enter(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> Job[Side]:
         )
     talk.connection.check_features()
     their_script = negotiation.upfront_script(offer)
-    book, closing_index = proposals.free_books(wallet)[0], wallet.members.change_index()
+    book = proposals.free_books(wallet, hosted.note.peer, we_fund=False)[0]
+    closing_index = wallet.members.change_index()
     try:
         proposal = proposals.propose(
             hosted, book, closing_index, push_msat=offer.push_msat, feerate=offer.feerate

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
-from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.hints import MAX_HINTS, Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import overdue_funding
 from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.ability import Ability, Condition, abili
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import HostedChannel, Status
+from lightning.log.book_life import Paces
 from lightning.values import Refusal
 
 FOLLOW_EVERY_MS = 1_000
@@ -47,6 +48,7 @@ class Accounts:
         """The channels whose peer was not connected when the log last worked."""
         self._ready: dict[bytes, tuple[object, Ability]] = {}
         """By ready channel, what its amounts follow from, and its ability when an invoice last needed that."""
+        self._paces = Paces()
         hints.choose = self._hinted
 
     @property
@@ -62,17 +64,18 @@ class Accounts:
         self._follow_at_ms = now_ms + FOLLOW_EVERY_MS
         self._timeline.tidy()
         self._hindered.tidy()
-        conditions, away = {}, set()
+        conditions, away, tip = {}, set(), self._wallet.members.tip()
         for workers in self._channels.values():
             hosted, note = workers.hosted, workers.hosted.note
             if hosted.logged is not None:
+                self._paces.follow(hosted.logged, tip)
                 conditions[hosted.id] = condition_of(hosted.logged, facts := _present(workers))
                 if not facts.is_connected:
                     away.add(hosted.id)
                 self._follow_waits(workers, conditions[hosted.id])
                 if note.second_point and note.view and not note.taken_height:
                     hosted.amend(taken_height=note.view.funding_height)
-        start = now_ms, self._wallet.members.tip()
+        start = now_ms, tip
         unresumed = (key for key, condition in conditions.items() if condition is Condition.NOT_RESUMED)
         self._returns = {key: self._returns.get(key, start) for key in unresumed}
         if self._wallet.log.is_working:
@@ -91,7 +94,7 @@ class Accounts:
         )
         return replace(status, channels=tuple(listed))
 
-    def _hinted(self, msat: int) -> list[bytes]:
+    def _hinted(self, msat: int) -> dict[bytes, int]:
         wallet, uncovered, known = self._wallet, set(uncovered_channels(self._wallet)), {}
         kept, self._ready, is_followed = self._ready, {}, False
         shared = wallet.members.tip(), wallet.members.frozen(), wallet.members.silence() is None
@@ -111,7 +114,7 @@ class Accounts:
                 known[key] = ability_of(channel, facts or present, shared[0])
             if known[key].condition is Condition.READY:
                 self._ready[key] = inputs, known[key]
-        return worth_hinting(known, msat)
+        return {key: known[key].receivable_msat for key in worth_hinting(known, msat)[:MAX_HINTS]}
 
     def _facts(self, listed: HostedChannel, lacks_coins: bool) -> ChannelFacts | None:
         workers = self._channels.get(listed.channel)
@@ -126,6 +129,8 @@ class Accounts:
             lacks_coins=lacks_coins,
             forwarding=self._hints.forwarding(listed.channel),
             scid=self._hints.scid(listed.channel),
+            invoiced=self._hints.invoiced(listed.channel),
+            locks_a_day=self._paces.locks_a_day(workers.hosted.logged, self._wallet.members.tip()),
             stuck_s=stuck_s,
             stuck_blocks=stuck_blocks,
             reorganised=self._reorganised(workers.hosted),

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.protocol.channel_facts import Forwarding
+from cluster.features.channels.protocol.channel_facts import Forwarding, Invoiced
+from cluster.features.channels.protocol.payments import NewInvoice
 from lightning.invoices import Hint
 from lightning.log.state import Channel
 from lightning.values import Value
@@ -23,11 +24,18 @@ MAX_STORED, STORE_EVERY_MS = 8, 600_000
 _MAX_MSAT = 21 * 10**17
 _DISABLED = 2
 
+_EXPIRY_STEP_S = 300
+"""Expiries are rounded up to this, so that few invoices cost another record."""
+
 
 class _Heard(Value, frozen=True):
     hint: Hint
     timestamp: int
     forwarding: Forwarding = Forwarding()
+
+
+class _Needed(Value, frozen=True):
+    invoiced: Invoiced = ()
 
 
 class Hints:
@@ -37,8 +45,9 @@ class Hints:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
         self._unstored: dict[bytes, _Heard] = {}
-        self.choose: Callable[[int], list[bytes]] = lambda msat: []
-        """Returns the channels with known terms that an invoice for this amount should name, the best first."""
+        self._needed = wallet.shelves.add("invoiced", _Needed)
+        self.choose: Callable[[int], dict[bytes, int]] = lambda msat: {}
+        """Returns the channels that an invoice for this amount names, the best first, with what each can receive."""
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
         """Keep an update that the peer has signed, if it is about a channel with it."""
@@ -61,10 +70,24 @@ class Hints:
             self._unstored[channel_id] = _Heard(hint, update.timestamp, forwarding)
             self._store()
 
-    def paths(self, msat: int) -> tuple[tuple[Hint, ...], ...]:
-        """Return the hints for invoices of up to this amount."""
+    def paths(self, channels: Iterable[bytes]) -> tuple[tuple[Hint, ...], ...]:
+        """Return the hints for channels from `choose`."""
         heard = self._shelf.open | self._unstored
-        return tuple((self._by_alias(key, heard[key].hint),) for key in self.choose(msat)[:MAX_HINTS])
+        return tuple((self._by_alias(key, heard[key].hint),) for key in channels)
+
+    def note_invoice(self, named: Mapping[bytes, int], new: NewInvoice, client: bytes) -> None:
+        """Store the expiry of an invoice with each of its channels without which it could not be paid."""
+        until_s = min(-(-(new.made_s + new.life_s) // _EXPIRY_STEP_S) * _EXPIRY_STEP_S, 2**32 - 1)
+        spare_msat = sum(named.values()) - new.lock.msat
+        for key in (key for key, msat in named.items() if msat > spare_msat):
+            before = self.invoiced(key)
+            by_client = {who: (at_s, who) for at_s, who in sorted((*before, (until_s, client)))}
+            if (latest := tuple(sorted(by_client.values())[-2:])) != before:
+                self._needed.put(_Needed(latest), key, is_open=True)
+
+    def invoiced(self, channel_id: bytes) -> Invoiced:
+        """Return until when invoices, paid or not, need a channel."""
+        return self._needed.open.get(channel_id, _Needed()).invoiced
 
     def forwarding(self, channel_id: bytes) -> Forwarding | None:
         """Return the amounts that the peer forwards into a channel, or None if it has not said."""
@@ -86,6 +109,7 @@ class Hints:
         self._store()
         if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
             self._shelf.drop(*closed)
+            self._needed.drop(*closed)
 
     def _by_alias(self, channel_id: bytes, hint: Hint) -> Hint:
         """Name the channel by the peer's alias, if it has one. Eclair forwards by no other id."""

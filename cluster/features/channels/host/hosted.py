@@ -20,6 +20,7 @@ from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelf, Shelves
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.ability import Condition, condition_of
+from cluster.features.channels.protocol.books import ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
@@ -58,6 +59,7 @@ class WalletParts:
     preimages: Preimages
     opener: Opener
     peers_ahead: Shelf[PeerAhead]
+    reserved_books: Shelf[ReserveBook]
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""

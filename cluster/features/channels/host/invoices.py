@@ -89,10 +89,12 @@ class Invoices:
 
     def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
-        paths, news = self._hints.paths(max((new.lock.msat for new in asked), default=0)), []
+        named = self._hints.choose(max((new.lock.msat for new in asked), default=0))
+        paths, news = self._hints.paths(named), []
         for new in asked:
             try:
                 news.append(self._add(new, client, paths).news())
+                self._hints.note_invoice(named, new, client)
             except Refusal as refusal:
                 news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
         return news
@@ -122,6 +124,9 @@ class Invoices:
         ):
             raise Refusal(Trouble.BAD_REQUEST, "the invoice is of another node id, or not that of its lock")
         asked = NewInvoice(lock, min(payable.invoice.expires_s, 2**62), 0)
+        peers = {path[-1].source for path in payable.hints if path}
+        named = {it.id: 0 for it in self._wallet.records.state.channels if it.proposal.peer in peers}
+        self._hints.note_invoice(named, asked, client)
         issued = Issued(asked, client, payable.secret, old.invoice)
         self._shelf.put(issued, lock.payment_hash, is_open=False)
         return issued

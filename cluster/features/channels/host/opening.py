@@ -134,9 +134,9 @@ def _enter(hosted: Hosted) -> Job[None]:
     wallet, opening = hosted.wallet, _opening(hosted)
     if opening.proposal is not None:
         return (yield from proposals.enter(wallet, opening.proposal, opening.request))
-    dealers = [book.dealer for book in proposals.free_books(wallet)]
+    dealers = [book.dealer for book in proposals.free_books(wallet, hosted.note.peer)]
     for dealer in dealers:
-        books = proposals.free_books(wallet)
+        books = proposals.free_books(wallet, hosted.note.peer)
         book = next((book for book in books if book.dealer == dealer), books[0])
         proposal = proposals.propose(hosted, book, opening.closing_index)
         hosted.amend(opening=replace(opening, proposal=proposal))

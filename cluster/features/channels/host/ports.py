@@ -90,6 +90,9 @@ class Books(Protocol):
     def book(self, group: Group, book_id: bytes) -> Book | None:
         """Return a complete book, or None if its file is missing or damaged. Repeated calls must be cheap."""
 
+    def check_space(self, group: Group, bits: int, count: int) -> None:
+        """Raise Refusal unless this many more books of this size fit."""
+
     def add_piece(self, group: Group, header: BookHeader, offset: int, data: bytes) -> int:
         """Store a piece if it starts where the file ends so far, and return the number of bytes now held.
 

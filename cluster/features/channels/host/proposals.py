@@ -8,6 +8,7 @@ from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.orders import AskVerdict, Judged
 from cluster.features.channels.protocol.reports import Wishes
@@ -38,17 +39,19 @@ def most_bits(wallet: WalletParts) -> int | None:
     return caps[-w] if wallet.records.state.rules >= ISOLATION_RULES else min(caps[-w], OLD_MAX_BITS)
 
 
-def free_books(wallet: WalletParts) -> list[BookHeader]:
-    """Return a free book of each dealer that may deal for this host, or raise Refusal.
-
-    The largest that members accept comes first, and the oldest among equals.
-    """
-    cap = most_bits(wallet) or MAX_BITS
-    reserved = {proposal.book.id for proposal in wallet.reserved()}
+def free_books(wallet: WalletParts, peer: bytes, *, we_fund: bool = True) -> list[BookHeader]:
+    """Return a free book of each dealer that may deal for this host, the best first, or raise Refusal."""
+    cap, taker = most_bits(wallet) or MAX_BITS, Taker(peer, we_fund)
+    proposed = {proposal.book.id for proposal in wallet.reserved()}
+    reserved = {key: each.peer for key, each in wallet.reserved_books.open.items()}
     by_dealer: dict[bytes, BookHeader] = {}
-    for header in sorted(wallet.unused_books(), key=lambda book: (book.bits > cap, -book.bits)):
-        if header.id not in reserved:
+    for header in sorted(taker.in_order(wallet.unused_books(), reserved), key=lambda book: book.bits > cap):
+        if header.id not in proposed and (we_fund or taker.may_take(header, reserved)):
             by_dealer.setdefault(header.dealer, header)
+    if not by_dealer and not we_fund and wallet.unused_books():
+        raise Refusal(
+            Trouble.NO_BOOK, "the host's books are kept for other channels; run `assent channel accept`"
+        )
     if not by_dealer:
         raise Refusal(Trouble.NO_BOOK, "the host has no unused book; make one with `assent channel deal`")
     faults = {key: dealer_fault(wallet.context.roster, wallet.context.identity, key) for key in by_dealer}

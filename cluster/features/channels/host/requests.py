@@ -6,10 +6,12 @@ import re
 
 from cluster.features.channels.host import opening, proposals
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.ports import Books
 from cluster.features.channels.host.records import Closing, Note, Opening, store
 from cluster.features.channels.host.rollback import check_current
 from cluster.features.channels.host.status import phase_of
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import (
@@ -44,11 +46,32 @@ def check_host(wallet: WalletParts) -> None:
         raise Refusal(NOT_READY, "the host is starting; try again shortly")
 
 
-def add_piece(wallet: WalletParts, piece: BookPiece) -> int:
-    """Store a piece of a book, and return the offset of the next."""
+def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook) -> int:
+    """Carry out a request about books. For a piece, return the offset of the next."""
     check_host(wallet)
-    group, state, books = wallet.group, wallet.records.state, wallet.context.books
+    books = wallet.context.books
     assert books is not None
+    if isinstance(asked, BookPiece):
+        return _add_piece(wallet, books, asked)
+    if isinstance(asked, CheckSpace):
+        books.check_space(wallet.group, asked.bits, asked.count)
+    else:
+        _reserve(wallet, asked)
+    return 0
+
+
+def _reserve(wallet: WalletParts, asked: ReserveBook) -> None:
+    shelf, unused = wallet.reserved_books, {header.id for header in wallet.unused_books()}
+    if asked.book not in unused:
+        raise Refusal(Trouble.NO_BOOK, "another channel has just taken the book; run this command again")
+    if shelf.open.get(asked.book) != asked:
+        if ended := [key for key, each in shelf.open.items() if key not in unused or each.peer == asked.peer]:
+            shelf.drop(*ended)
+        shelf.put(asked, asked.book, is_open=True)
+
+
+def _add_piece(wallet: WalletParts, books: Books, piece: BookPiece) -> int:
+    group, state = wallet.group, wallet.records.state
     check_header(piece.header, group.network, group.key)
     is_in_use = any(channel.proposal.book == piece.header for channel in state.channels)
     if piece.header.id in state.used_ids and not is_in_use:
@@ -79,7 +102,7 @@ def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> N
     if any(key[:16] == channel_id[:16] for key in records.notes):  # two clients renew one channel
         raise Refusal(Tag.ONCE, "another command has asked for this channel; run this one again to follow it")
     check_may_open(wallet, asked)
-    proposals.free_books(wallet)
+    proposals.free_books(wallet, asked.peer)
     request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)
     address = _address_in_use(wallet, asked.peer) or asked.address
     note = Note(channel_id, asked.peer, asked.sats, we_fund=True, address=address, opening=request)

@@ -70,6 +70,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         missing_sats=members.missing_sats(sum(it.stage is Stage.FUNDED for it in records.state.channels))
         or 0,
         book_bits=most_bits(wallet),
+        reserved_books=tuple(wallet.reserved_books.open.values())[:MAX_BOOKS],
         dealers=members.dealers(),
         low_on_disk=tuple(map(members.name, members.low_on_disk())),
         upgrade_awaits=wallet.upgrade_awaits(),

@@ -97,7 +97,7 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
     members = [member for member, revision in enumerate(revisions) if revision >= TAIL_REVISION]
     need = group.w - len(set(wallet.members.awake()).difference(members))
     undealt = BookHeader(bytes(32), MIN_BITS, bytes(32), message.header.sender, bytes(64))
-    for book in [undealt] if asked.deals else proposals.free_books(wallet):
+    for book in [undealt] if asked.deals else proposals.free_books(wallet, asked.peer):
         proposal = proposals.draft(wallet, hosted.note, book, wallet.members.change_index())
         check_first_balances(proposal)
         order = TryProposal(proposal, message.signed)

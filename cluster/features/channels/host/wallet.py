@@ -41,6 +41,7 @@ from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.host.visits import Visits
 from cluster.features.channels.protocol.accepting import AcceptChannels
+from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.payments import PaymentAsks
@@ -82,8 +83,8 @@ class HostedWallet:
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
         payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
-        ahead = shelves.add("peers-ahead", PeerAhead)
-        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, ahead)
+        kept = shelves.add("peers-ahead", PeerAhead), shelves.add("reserved-books", ReserveBook)
+        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, *kept)
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self.visits = Visits(self.parts)
         self._channels = self.visits.channels
@@ -185,8 +186,8 @@ class HostedWallet:
         if isinstance(request.asks, HostAsks):
             return self._recovery.answer(request.asks, message)
         try:
-            if isinstance(request.asks, BookPiece):
-                book_bytes = requests.add_piece(self.parts, request.asks)
+            if isinstance(request.asks, BookPiece | CheckSpace | ReserveBook):
+                book_bytes = requests.about_books(self.parts, request.asks)
             elif isinstance(request.asks, AcceptChannels):
                 self.inviter.ask(request.asks, message.header.request_id)
             elif isinstance(request.asks, TryChannel):

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 from cluster.features.channels.protocol.requests import MAX_BOOKS
 from cluster.io.storage.files import fsync_directory, move, sync
+from frost.locks import LOCK_SIZE
 from lightning.book import BOOK_TAG, OLD_MAX_BITS, BookHeader
 from lightning.book_index import IndexedBook, Indexer, locks_size
 from lightning.group import Group
@@ -53,6 +54,11 @@ class BookFiles:
     def book(self, group: Group, book_id: bytes) -> IndexedBook | None:
         """Return a complete book, or None if it is missing or known to be damaged."""
         return self._of(group).intact(book_id)
+
+    def check_space(self, group: Group, bits: int, count: int) -> None:
+        """Raise Refusal unless this many more books of this size fit."""
+        with _storing():
+            self._of(group).check_space(bits, count)
 
     def add_piece(self, group: Group, header: BookHeader, offset: int, data: bytes) -> int:
         """Store a piece if it is the next one, and return the number of bytes held. Raise Refusal on failure."""
@@ -94,13 +100,11 @@ class _WalletBooks:
         if offset != held or not data:
             return held
         try:
-            self._append(upload if upload is not None and held else self._begin(header), data)
-        except (OSError, Refusal) as fault:
+            with _storing():
+                self._append(upload if upload is not None and held else self._begin(header), data)
+        except Refusal:
             self._abandon(header.id)
-            if isinstance(fault, Refusal):
-                raise
-            reason = (fault.strerror or type(fault).__name__).lower()
-            raise Refusal(BOOK_TAG, f"the host cannot store the book ({reason}); check its disk") from None
+            raise
         return held + len(data)
 
     def delete(self, book_id: bytes) -> None:
@@ -112,19 +116,21 @@ class _WalletBooks:
         self._abandon(header.id)
         if len(self._uploads) >= MAX_UPLOADS:
             self._abandon(next(iter(self._uploads)))
+        self.check_space(header.bits, 1, replaced=header.id)
+        return Indexer(header, self._group.network, self._group.key)
+
+    def check_space(self, bits: int, count: int, replaced: bytes = b"") -> None:
         for directory in (self._directory.parent, self._directory):
             directory.mkdir(mode=0o700, exist_ok=True)
             fsync_directory(directory.parent)
-        self._check_space(header)
-        return Indexer(header, self._group.network, self._group.key)
-
-    def _check_space(self, header: BookHeader) -> None:
-        coming = [locks_size(header), *(locks_size(upload.header) for upload in self._uploads.values())]
-        sizes = [*coming, *(book.size for book in self.books.values() if book.header.id != header.id)]
+        uploads = self._uploads.values()
+        coming = [2 * LOCK_SIZE << bits] * count + [locks_size(upload.header) for upload in uploads]
+        sizes = [*coming, *(book.size for book in self.books.values() if book.header.id != replaced)]
         if len(sizes) > MAX_FILES or sum(sizes) > MAX_BYTES:
             limit = f"{MAX_FILES} books or {MAX_BYTES >> 30} GiB"
             raise Refusal(BOOK_TAG, f"the host keeps at most {limit} for a wallet; use those that it has")
-        if (lacking := sum(coming) + spare_bytes(header.bits) - shutil.disk_usage(self._directory).free) > 0:
+        needed = sum(coming) - sum(upload.size for upload in uploads) + spare_bytes(bits)
+        if (lacking := needed - shutil.disk_usage(self._directory).free) > 0:
             advice = f"free {-(-lacking // 10**6):,} MB there, and run this command again"
             raise Refusal(BOOK_TAG, f"the host's disk is too full for the book; {advice}")
 
@@ -152,6 +158,15 @@ class _WalletBooks:
 
     def _path(self, book_id: bytes, suffix: str) -> Path:
         return self._directory / f"{book_id.hex()}.{suffix}"
+
+
+@contextmanager
+def _storing() -> Iterator[None]:
+    try:
+        yield
+    except OSError as fault:
+        reason = (fault.strerror or type(fault).__name__).lower()
+        raise Refusal(BOOK_TAG, f"the host cannot store the book ({reason}); check its disk") from None
 
 
 def _read_at(path: Path, offset: int, size: int) -> bytes:

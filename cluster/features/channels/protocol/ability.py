@@ -12,7 +12,7 @@ from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
 from lightning.log import capacity, fee_rates, queries
-from lightning.log.closing_duty import book_warning
+from lightning.log.book_life import book_warning
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Stage
 
@@ -231,7 +231,7 @@ def _further_hindrances(
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
     if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
-        line := book_warning(channel, tip)
+        line := book_warning(channel, tip, facts.locks_a_day)
     ):
         why, _, do = line.rpartition("; ")
         yield Hindrance(Limit.BOOK_LOW, why, do)

@@ -7,7 +7,10 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.orders import Refused
-from lightning.values import U32, Msat, Value
+from lightning.values import U32, Bytes32, Msat, Value
+
+Invoiced = Annotated[tuple[tuple[U32, Bytes32], ...], Meta(max_length=2)]
+"""Until which Unix time a client's invoices may need a channel. The two latest tell each client about all others."""
 
 
 class Forwarding(Value, frozen=True):
@@ -38,6 +41,7 @@ class ChannelFacts(Value, frozen=True):
         lately: for how many seconds and blocks an opening or a close has had a cause, or a peer that is back has
             not resumed the channel.
         scid: the short id by which invoices name it, in 8 bytes, or none.
+        locks_a_day: the recent pace at which it uses its book, or 0.
     """
 
     is_connected: bool = False
@@ -58,3 +62,5 @@ class ChannelFacts(Value, frozen=True):
     is_peer_untried: bool = False
     lately: tuple[U32, U32] | None = None
     scid: Annotated[bytes, Meta(max_length=8)] = b""
+    invoiced: Invoiced = ()
+    locks_a_day: U32 = 0

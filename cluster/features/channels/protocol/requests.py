@@ -10,6 +10,7 @@ from msgspec import Meta
 from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
+from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.closes import CloseProgress
 from cluster.features.channels.protocol.host_requests import HostAsks
@@ -128,6 +129,8 @@ class Request(Value, frozen=True):
         Query
         | AskPieces
         | BookPiece
+        | CheckSpace
+        | ReserveBook
         | OpenChannel
         | TryChannel
         | FundChannel
@@ -202,11 +205,12 @@ class Status(Value, frozen=True):
     """Whose books enough members accept, if they have said so."""
     book_bits: Annotated[BookBits | None, SINCE_14] = None
     """The largest book that enough members accept, if they have said so."""
+    reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS), SINCE_14] = ()
     low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS), SINCE_14] = ()
     """The names of the members that report little free disk."""
     upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED), SINCE_14] = ()
     """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
-    """A host that sends it also takes `AcceptChannels`."""
+    """A host that sends it also takes `AcceptChannels`, `CheckSpace` and `ReserveBook`."""
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""

@@ -15,6 +15,7 @@ from cluster.protocol.records.channels import ChannelCloseDue
 from cluster.protocol.records.log import Body
 from cluster.signer.judge.judgement import Judge
 from lightning.log import closing_duty
+from lightning.log.book_life import Paces, book_warning, is_near_end
 from lightning.log.closing_duty import Reason
 from lightning.log.deltas import changed
 from lightning.log.state import Channel, State
@@ -41,7 +42,9 @@ class OwnCloses:
         """By channel and reason, the block at which this member first saw it."""
         self._locked_since: dict[bytes, int] = {}
         """The same for a missing preimage. It is not stored, since the preimage may come while the member sleeps."""
-        self._warned: set[bytes] = set()
+        self.paces = Paces()
+        self._warned: set[tuple[bytes, bool]] = set()
+        """A channel gets one warning before its book `is_near_end`, and one after."""
         self._ending: set[bytes] = set()
         """The channels that have had a reason to close."""
         self._forced: dict[bytes, str] = {}
@@ -106,8 +109,10 @@ class OwnCloses:
                 is not None
             ):
                 self._ending.add(channel.id)
-            if channel.id not in self._warned and (text := closing_duty.book_warning(channel, tip)):
-                self._warned.add(channel.id)
+            self.paces.follow(channel, tip)
+            text = book_warning(channel, tip, self.paces.locks_a_day(channel, tip))
+            if text and (key := (channel.id, is_near_end(channel))) not in self._warned:
+                self._warned.add(key)
                 self._tell(channel, f": {text}", BOOK_LOW, turn)
 
     def _overdue(self, tip: int, turn: Turn) -> Iterator[tuple[bytes, str]]:

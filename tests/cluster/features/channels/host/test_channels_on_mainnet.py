@@ -127,6 +127,7 @@ def test_host_and_client_pass_over_a_book_from_the_host_s_device():
     assert world.accept().channel.proposal.book == good
 
     world.hand_to("spare")
+    # A spare reads the log only now and then. `assent channel host` also waits until it has caught up.
     world.wait(lambda: world.hosted().parts.log.is_current)
     check_book(link_of(world), good)
 

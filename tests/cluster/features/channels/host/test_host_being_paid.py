@@ -105,7 +105,7 @@ def test_an_invoice_is_paid_once_also_after_it_has_left_memory(cluster):
     cluster.snapshot(HOST)
     cluster.restart(HOST)
     kept = [record for record, _ in cluster.seats[HOST].chain.standing() if record.kind == "channel-item"]
-    assert len([record for record in kept if b"bursts" not in record.content]) <= 3
+    assert len([record for record in kept if b"bursts" not in record.content]) <= 4
     assert cluster.be_paid(paid) == [UNKNOWN] and pays(cluster.be_paid(unpaid)[0], unpaid)
     assert cluster.ask_news(AskInvoices((paid.payment_hash,))).invoices[0].preimage == preimage
 

@@ -10,6 +10,7 @@ from worlds.channel_returns import longer
 from worlds.channels import Cluster
 from worlds.controlled import call
 
+from assent._client.channels.health import health_of
 from cluster.admin.requests import FreezeWallet
 from cluster.features.channels.protocol import orders
 from cluster.features.channels.protocol.requests import Phase
@@ -17,6 +18,7 @@ from cluster.features.channels.signer.own_closes import ASLEEP_MS, BOOK_LOW, CLO
 from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
 from lightning.log import closing_duty
+from lightning.log.book_life import book_warning
 from lightning.log.closing_duty import LAST_LOCKS, MUTUAL_BLOCKS, STUCK_BLOCKS, locks_left
 from lightning.log.steps import Rename, Upgrade
 from lightning.log.tags import Tag
@@ -50,15 +52,28 @@ def wanted(cluster, name="node0"):
     return cluster.member(name).exits.is_wanted(cluster.channel_id)
 
 
+def test_a_surge_is_told_early_by_members_and_host_and_the_last_warning_still_comes(monkeypatch):
+    monkeypatch.setattr("lightning.log.book_life._LEAST_STRETCH", 16)
+    cluster = Cluster().accept()
+    for left in (490, 470):
+        assert told(cluster) == []
+        use_locks_until(cluster, left)
+        status = cluster.status()
+    [book] = health_of(cluster.wallet, cluster.roster, status, None).books
+    assert told(cluster) == [BOOK_LOW] and "less than a day at its recent pace" in book.warning
+    cluster.mine(300)
+    cluster.wait_for(lambda shown: shown.facts.locks_a_day < 14)
+    use_locks_until(cluster, 288)
+    assert told(cluster) == [BOOK_LOW, BOOK_LOW]
+
+
 def test_a_low_book_warns_and_then_closes_with_the_peer_once_its_htlcs_have_ended():
     cluster = Cluster().accept()
     before_sats = cluster.balance_sats()
     use_locks_until(cluster, 289)
     assert told(cluster) == []
     use_locks_until(cluster, 288)
-    assert told(cluster) == [BOOK_LOW] and "about 16 more payments" in closing_duty.book_warning(
-        cluster.channel, 0
-    )
+    assert told(cluster) == [BOOK_LOW] and "about 16 more payments" in book_warning(cluster.channel, 0)
     use_locks_until(cluster, 257)
     assert cluster.shown().phase is Phase.OPEN
     cluster.exchange()
