@@ -279,7 +279,7 @@ class Cluster(Nodes):
             for member in channels.members.values():
                 member.knows_rules = None
         for record in step.store if name == HOST and self.is_built else ():
-            self._check_record(read(record))
+            self._check_record(read(record), record.wallet_id)
         faults = [notice for notice in step.notify if notice.code == Trouble.FAULT]
         if faults:
             assert self.faults is not None, faults
@@ -294,10 +294,11 @@ class Cluster(Nodes):
             if action.connection == self.connection:
                 self.to_peer.append(action)
 
-    def _check_record(self, record):
+    def _check_record(self, record, wallet_id):
         item = decode(record.payload, Stored).item if isinstance(record, ChannelHostRecord) else None
         if isinstance(item, Proposed):
-            assert self._entries.setdefault(item.entry.height, item.entry) == item.entry, "rival entries"
+            place = wallet_id, item.entry.height
+            assert self._entries.setdefault(place, item.entry) == item.entry, "rival entries"
 
     def tell_host(self, event):
         coordinator = self.coordinator

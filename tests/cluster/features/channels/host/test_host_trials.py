@@ -32,7 +32,7 @@ def test_a_trial_outlasts_a_lost_connection_and_stores_nothing():
 
 
 def test_older_members_are_not_asked_and_an_older_host_is_not_told(monkeypatch):
-    world, orders = Cluster(), []
+    world, orders = Cluster(rules=3), []
     parts = world.hosted().parts
     assert world.status().dealers == (world.seats["client"].identity.public,)
     world.tamper = lambda member, order, reply: orders.append(order) or reply
