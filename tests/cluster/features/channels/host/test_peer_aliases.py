@@ -53,6 +53,8 @@ def test_invoices_name_the_alias_also_after_a_restart_and_at_a_new_host(cluster)
 
 
 def test_neither_the_peer_nor_the_host_gets_further_aliases_stored(cluster):
+    cluster.wait(lambda: len(cluster.channel.ours) == len(cluster.channel.theirs) == 1)
+    cluster.run(ms=500)
     sizes = [len(cluster.seats[name].disk) for name in (HOST, "node0")]
     cluster.peer.outbox.append(wire.ChannelReady(cluster.peer.id, cluster.peer.node_id, alias=5))
     cluster.run(ms=500)
