@@ -156,7 +156,9 @@ def test_a_member_from_vss_and_a_host_from_a_copy_pay_after_a_deletion(btcd, tmp
         for place in places:
             assert any(it.record.names_side and not it.record.side for it in read_chain(place.database).rows)
             assert "keep_channel_history" in place.config_file.read_text()
-        subprocess.run([*cluster.program(CLIENT), "audit", *(place.path for place in places)], check=True)
+        audit = *cluster.program(CLIENT), "audit", *(place.path for place in places)
+        report = subprocess.run(audit, capture_output=True, text=True, check=False).stdout
+        assert report.count("has deleted older history") == 2 and "violated" not in report
         cluster.start(COORDINATOR, "cellar")
         wait_until_back(world, "cellar")
         world.returns_to(lnd, channel)
