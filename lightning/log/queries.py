@@ -46,11 +46,6 @@ def is_sign_due(channel: Channel) -> bool:
     return may_sign(channel) and bool(channel.taken or irrevocable_incoming(channel))
 
 
-def has_uncounted_revocation(state: State) -> bool:
-    """Return True if the last entry revoked a commitment of ours, so that another, even empty, should follow."""
-    return any(len(channel.ours) == 2 and not channel.must_close for channel in state.channels)
-
-
 def has_updates(channel: Channel) -> bool:
     """Return False if a `sign` would have nothing of the peer's to return, settle or fail."""
     return bool(channel.taken or (channel.ours and channel.ours[-1].balances.htlcs))

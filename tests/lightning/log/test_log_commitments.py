@@ -41,13 +41,12 @@ def test_the_peers_htlcs_are_taken_and_then_failed(world):
     world.receive()
     assert [len(ours.htlc_signatures) for ours in world.channel.ours] == [0, 1]
     assert revealed_point(world.secret(first)).to_bytes() == world.book.point(0)
-    assert queries.has_uncounted_revocation(world.state)
     assert queries.is_sign_due(world.channel) and not queries.fails_due(world.channel)
     world.settle()
     assert world.peer.received == [Fail(0, INVALID_ONION_KEY), Fail(1, INVALID_ONION_KEY)]
     assert mutual.is_quiet(world.channel) and world.channel.ours[0].balances == first.balances
     assert shachain.secret(world.channel.their_secrets, 0) == shachain.from_seed(world.peer.seed, 0)
-    assert not queries.has_uncounted_revocation(world.state)
+    assert len(world.channel.ours) == 1
 
 
 @pytest.mark.slow

@@ -177,7 +177,8 @@ def reconnect_due(hosted: Hosted, talk: Talk) -> Action | None:
     Only a new connection resumes it after an error, and lnd keeps the old one. Open HTLCs would then force a close.
     """
     channel, now_ms = hosted.channel, hosted.wallet.context.now_ms
-    is_stuck = talk.trouble is not None or not talk.is_live or len(channel.theirs) == 2 or channel.acked
+    owes_secret = len(channel.theirs) == 2 and not (talk is hosted.lingering and talk.revoked)
+    is_stuck = talk.trouble is not None or not talk.is_live or owes_secret or channel.acked
     numbers = channel.ours[-1].number, channel.theirs[0].number
     if not is_stuck or channel.stage is not Stage.FUNDED or channel.must_close:
         talk.stall = None

@@ -94,7 +94,7 @@ class Follower:
         """Take a newer certified state. A member that lost records does so too, since its claims need one."""
         membership = self._membership
         replaces = membership.is_damaged and order.state.height == membership.state.height
-        held = promises.Promises() if replaces and order.state != membership.state else membership.promises
+        held = promises.Promises() if replaces else membership.promises
         self._keep(promises.catch_up(membership.group, held, order.state, order.certificate), turn)
         return Done()
 

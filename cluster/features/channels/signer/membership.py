@@ -28,12 +28,13 @@ from cluster.protocol.records.channels import ChannelEntryRecord, ChannelsBack, 
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
-from lightning.log.certificates import certificate_of, check_ack, check_certified, sign_verdict
+from lightning.htlc_deadlines import has_revoked_its_htlcs
+from lightning.log.certificates import certificate_of, certifiers, check_ack, check_certified, sign_verdict
 from lightning.log.commitments import point_of_secret
 from lightning.log.deltas import changed
 from lightning.log.events import Acknowledged, Certified, CloseSigned, LockOpened
 from lightning.log.promises import Promises
-from lightning.log.state import ISOLATION_RULES, Channel, State
+from lightning.log.state import ISOLATION_RULES, Accepted, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
 from lightning.notes import ChannelNote, channel_of
 from lightning.revocation import RevocationProof
@@ -75,7 +76,7 @@ class Membership:
         self.is_unstored = False
         """True while the certified state is only in memory, for lack of free disk."""
         self.is_damaged = False
-        """True while the state that a start has rebuilt is not the one that its certificate names."""
+        """True from a start that could not rebuild the signed states, until the next certified one."""
         self._records = EventRecords()
         self._is_checked = self._has_gap = False
         self._secrets: dict[bytes, tuple[int, bytes]] = {}
@@ -150,6 +151,22 @@ class Membership:
         """
         own = [self.state] if self.pending is None else [self.state, self.pending.state]
         return own + [each.state for each in self.shown if len(each.acks) > self.group.f]
+
+    def has_ended_htlcs(self, channel_id: bytes) -> bool:
+        """Return True if a channel's HTLCs in the certified state only wait for the next entry to remove them."""
+        state = self.state
+        return state.rules >= ISOLATION_RULES and has_revoked_its_htlcs(
+            certifiers(self.group, state), self.certificate, state.channel(channel_id)
+        )
+
+    @property
+    def being_paid(self) -> list[Accepted]:
+        """The accepted invoices that may still need a claim on chain."""
+        return [
+            each
+            for each in self.newest.accepted
+            if self.pending or not all(self.has_ended_htlcs(part.channel) for part in each.parts)
+        ]
 
     def show(self, shown: tuple[Shown, ...]) -> None:
         """Take the entries that fellows have shown, in place of those before."""
@@ -258,8 +275,8 @@ class Membership:
         if self._is_checked:
             return
         self._is_checked = True
-        self.is_damaged = self.state.rules >= ISOLATION_RULES and not self._is_as_signed()
-        if self.is_damaged or self._has_gap:
+        self.is_damaged = self._has_gap or (self.state.rules >= ISOLATION_RULES and not self._is_as_signed())
+        if self.is_damaged:
             self._records.start_over()
             self.continuity.lose(turn)
 
@@ -300,7 +317,9 @@ class Membership:
         elif event is not None:
             self.promises, self._channels = self.promises.after(event), None
             if isinstance(event, Certified):
-                self.is_damaged = self.is_damaged and not self._is_as_signed()
+                if self.is_damaged and not self._is_as_signed():  # only the pending entry can still be wrong
+                    self.promises = replace(self.promises, last=None)
+                self.is_damaged = False
                 self._forget_ended()
 
     def _forget_ended(self) -> None:

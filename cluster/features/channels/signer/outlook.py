@@ -14,9 +14,8 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
-from lightning.htlc_deadlines import failure_facts, has_revoked_its_htlcs, htlc_facts, overdue
+from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
-from lightning.log.certificates import certifiers
 from lightning.log.failing import paying_channels
 from lightning.log.sizes import max_channels
 from lightning.log.state import ISOLATION_RULES, Channel
@@ -137,14 +136,7 @@ class Outlook:
         """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
         member, tip = self._membership, self.sight.tip
         certified, *others = member.possible
-        due = overdue(certified, tip)
-        if due and certified.rules >= ISOLATION_RULES:
-            group = certifiers(member.group, certified)
-            due = {
-                it
-                for it in due
-                if not has_revoked_its_htlcs(group, member.certificate, certified.channel(it))
-            }
+        due = {it for it in overdue(certified, tip) if not member.has_ended_htlcs(it)}
         return due.union(*(overdue(state, tip) for state in others))
 
     def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:

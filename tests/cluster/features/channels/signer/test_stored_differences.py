@@ -123,10 +123,10 @@ def test_a_start_stores_no_old_htlc_outputs_again_and_the_host_keeps_its_state(s
         cluster.wait(lambda: cluster.hosted().parts.log.is_working and cluster.connection)
 
 
-def restart_damaged(cluster, name, module):
+def restart_damaged(cluster, name, module, from_height=0):
     def wrong(before, partial):
         state = completed(before, partial)
-        return replace(state, handed_at=1)
+        return replace(state, handed_at=1) if state.height >= from_height else state
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(module, "completed", wrong)
@@ -147,6 +147,24 @@ def test_a_member_whose_rebuilt_state_is_not_certified_counts_as_restored_and_co
     assert membership.continuity.is_lost
     cluster.wait(lambda: membership.is_ready)
     assert membership.state.returns and not membership.state.handed_at
+    cluster.restart("node0")
+    assert not cluster.member("node0").membership.continuity.is_lost
+
+
+@pytest.mark.parametrize("is_only_last", [True, False])
+def test_a_damaged_entry_without_a_certificate_stalls_no_log_that_needs_all_members(is_only_last):
+    cluster = Cluster(2, 3).accept()
+    cluster.dark = {"node2"}
+    next(cluster.hosted().parts.log.commit())
+    cluster.wait(lambda: cluster.member("node0").membership.pending)
+    height, disk = cluster.member("node0").membership.newest.height, cluster.seats["node0"].disk
+    mark = len(disk)
+    restart_damaged(cluster, "node0", channel_events, height if is_only_last else 0)
+    cluster.dark, membership = set(), cluster.member("node0").membership
+    assert membership.continuity.is_lost
+    cluster.wait(lambda: membership.is_ready)
+    # An entry with its whole state could be too large for one record.
+    assert all(channel_pieces.piece_in(read(it).payload) for it in disk[mark:] if it.kind == "channel-entry")
     cluster.restart("node0")
     assert not cluster.member("node0").membership.continuity.is_lost
 
