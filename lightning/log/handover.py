@@ -41,10 +41,15 @@ def check_preimages_logged(state: State) -> None:
         raise Refusal(Tag.LOG_STEP, "an accepted HTLC lacks its preimage in the log")
 
 
+def is_being_funded(channel: Channel) -> bool:
+    """Return True while a funding of ours is neither mined nor abandoned."""
+    return channel.proposal.we_fund and (not channel.ours or channel.stage is Stage.FUNDING)
+
+
 def _check_movable(channel: Channel) -> None:
     name = f"channel {channel.id.hex()[:16]}"
     # Newcomers do not know who has signed our funding, and would agree to abandon it.
-    if not channel.ours or (channel.proposal.we_fund and channel.stage is Stage.FUNDING):
+    if not channel.ours or is_being_funded(channel):
         raise Refusal(Tag.LOG_STEP, f"{name} is still being opened")
     if len(channel.ours) == 2 and not channel.must_close:
         raise Refusal(Tag.LOG_STEP, f"{name} has a revocation that does not count yet")

@@ -8,7 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Channel, Stage, State
+from lightning.log.state import (
+    ISOLATION_RULES,
+    MAX_PAYMENTS,
+    OLD_MAX_PAYMENTS,
+    PAYMENT_RULES,
+    Channel,
+    Stage,
+    State,
+)
 from lightning.log.steps import Ack, Retirement
 from lightning.log.tags import Tag
 from lightning.log.updates import live_ids
@@ -39,6 +47,11 @@ def is_shared(state: State) -> bool:
 def max_channels(state: State) -> int:
     """Return how many channels the state's rules allow."""
     return OLD_MAX_CHANNELS if is_shared(state) else MAX_CHANNELS
+
+
+def max_payments(state: State) -> int:
+    """Return how many payments the state's rules allow."""
+    return OLD_MAX_PAYMENTS if is_shared(state) else MAX_PAYMENTS
 
 
 def check_listed(state: State, statements: Iterable[Ack | Retirement]) -> None:

@@ -48,8 +48,9 @@ MAX_INDEXES = 1_000
 
 MAX_FUNDING_INPUTS = 100
 
-MAX_PAYMENTS = 256
-"""The most payments in a state, whether they wait for people or have HTLCs."""
+OLD_MAX_PAYMENTS = 256
+MAX_PAYMENTS = OLD_MAX_PAYMENTS + MAX_CHANNELS * MAX_HTLCS
+"""The most payments in a state. From version 4 on, each HTLC that a peer can hold has a place of its own."""
 
 MAX_PARTS = 16
 """The most open HTLCs of one payment of ours."""
@@ -239,7 +240,7 @@ class Part(Value, frozen=True):
     expiry: U32
 
 
-class Paying(Value, frozen=True):
+class Paying(Value, frozen=True, dict=True):
     """A payment of ours in the log. `parts` are its open HTLCs, and `sent_msat` is the sum of those paid out.
 
     An HTLC is paid out as soon as the peer settles it, but is open until no live commitment has it if it fails.
@@ -250,6 +251,11 @@ class Paying(Value, frozen=True):
     parts: Annotated[tuple[Part, ...], Meta(max_length=MAX_PARTS)] = ()
     sent_msat: Msat = 0
     preimage: Bytes32 | None = None
+
+    @cached_property
+    def hash(self) -> bytes:
+        """The hash by which a state's head names this version of the payment."""
+        return digest("piece/paying", self)
 
 
 class Accepted(Value, frozen=True, dict=True):

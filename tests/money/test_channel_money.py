@@ -352,6 +352,16 @@ def test_the_service_pays_a_batch_once_each_across_a_restart_of_the_host(purse, 
     assert (len(final), {payment.key: payment.preimage for payment in final}) == (40, receipts)
 
 
+def test_the_service_goes_on_paying_while_a_peer_holds_its_earlier_payments(purse, cluster, monkeypatch):
+    for limit in ("_MOST_ACTIVE", "_MOST_OPEN"):
+        monkeypatch.setattr(f"assent._client.channels.payments.requests.{limit}", 2)
+    cluster.peer.network.is_holding = True
+    purse.queue({f"held{n}": cluster.peer_invoice(1_000)[0] for n in range(3)})
+    purse.serve(lambda wallet: len(cluster.peer.network.held) == 3)
+    cluster.peer.release()
+    purse.serve(is_idle)
+
+
 def test_a_revoked_token_s_payments_end_unpaid(purse, cluster):
     with purse.opened() as (client, _):
         token = create_token(

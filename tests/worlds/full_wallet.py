@@ -78,7 +78,10 @@ class FullWallet(World):
             tuple(replace(channel, proposal=proposal) for proposal in proposals),
             used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
             used_ids=(bytes(32),) * 4 * MAX_INDEXES,
-            payments=(Paying(payment, True, (part,) * MAX_PARTS, 10**18, bytes(32)),) * MAX_PAYMENTS,
+            payments=tuple(
+                Paying(replace(payment, id=fresh()), True, (part,) * MAX_PARTS, 10**18, bytes(32))
+                for _ in range(MAX_PAYMENTS)
+            ),
             entered=(*((BIG, b""),) * MAX_AHEAD, (BIG, bytes(8 * MAX_ENTERED))),
             accepted=tuple(Accepted(invoice, (part,), bytes(32)) for invoice in invoices),
             returns=(Return(bytes(32), 2**31, 2**31, bytes(32), BIG, ((999, BIG),) * MAX_CHANNELS),) * 7,

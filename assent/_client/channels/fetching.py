@@ -69,7 +69,7 @@ class StatusReader:
             self._assembly.add(pieces_of(self._held).values())
             return self._assembly
         lacking = len(self._assembly.missing)
-        self._assembly.add((*part.channels, *part.accepted))
+        self._assembly.add(part.pieces)
         if len(self._assembly.missing) == lacking:
             raise ValueError(f"it withholds {lacking} pieces of the state")
         return self._assembly

@@ -9,6 +9,7 @@ from lightning.book import MAX_BITS
 from lightning.log import handover, validator
 from lightning.log import state as states
 from lightning.log.certificates import check_certified, state_hash
+from lightning.log.paying import free_places
 from lightning.log.state import State
 from lightning.log.steps import Entry, NamedSigners, Resume
 from lightning.log.tags import Tag
@@ -34,7 +35,8 @@ def test_the_hash_fixes_each_piece_their_order_and_the_shared_fields(world):
         replace(full, channels=full.channels[::-1]),
         replace(full, accepted=(replace(full.accepted[0], preimage=None), *full.accepted[1:])),
         replace(full, accepted=full.accepted[::-1]),
-        replace(full, payments=()),
+        replace(full, payments=full.payments[::-1]),
+        replace(full, entered=()),
     )
     assert len({state_hash(world.group, state) for state in others}) == len(others)
 
@@ -54,6 +56,11 @@ def test_under_older_rules_no_member_lists_more_than_32_channels(world, rules, t
     assert tag_of(check_certified, world.group, shown.state, shown.certificate) == tag
     retirement = handover.sign_retirement(world.group, shown.state, 0, listed, world.members[0].sign)
     assert tag_of(handover.check_retirement, world.group, shown.state, retirement) == tag
+
+
+@pytest.mark.parametrize(("rules", "held", "free"), [(3, 256, 0), (4, 128 * 30, 256)])
+def test_the_payments_of_all_full_channels_leave_places_for_others(world, rules, held, free):
+    assert free_places(State(5, rules, payments=world.full.payments[:held])) == free
 
 
 def test_the_largest_resume_fits_an_entry(world):

@@ -15,7 +15,7 @@ from lightning.log.state import (
     MAX_ENTERED,
     MAX_FUNDING_INPUTS,
     MAX_INDEXES,
-    MAX_PAYMENTS,
+    OLD_MAX_PAYMENTS,
     Accepted,
     Add,
     Fail,
@@ -170,7 +170,7 @@ def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():
         big,
         2,
         used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
-        payments=(Paying(payment, True, (), 10**18, bytes(32)),) * MAX_PAYMENTS,
+        payments=(Paying(payment, True, (), 10**18, bytes(32)),) * OLD_MAX_PAYMENTS,
         entered=(*((big, b""),) * MAX_AHEAD, (big, bytes(8 * MAX_ENTERED))),
         accepted=(Accepted(InvoiceLock(bytes(32), 10**18, bytes(129)), (part,), bytes(32)),)
         * sizes.MAX_ACCEPTED_PARTS,

@@ -66,6 +66,7 @@ class PaymentDriver:
         self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
         self._sent: set[tuple[bytes, bool]] = set()
+        self._held: set[bytes] = set()
         self._calls: dict[HostCall, list[Requested]] = {}
         self._question: HostCall | None = None
         self._repeat_at = self._ask_at = 0.0
@@ -84,6 +85,8 @@ class PaymentDriver:
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, make the requests that are due, and send them. Return True if a record was added."""
         has_stored = False
+        for said in (said for news in arrived for said in news.payments):
+            (self._held.add if said.is_held else self._held.discard)(said.id)
         if any(news.payments for news in arrived) or self._has_work():
             with self._ledger.locked():
                 has_stored = store_results(self._ledger, self._line, self._requested(), arrived)
@@ -92,6 +95,7 @@ class PaymentDriver:
         if any(news.refused for news in arrived):
             self._note_refusals()
         requested = self._requested()
+        self._held &= {row.request_id for row in requested}
         self.is_busy = self._question is not None or any(row.progress != UNDECIDED for row in requested)
         self._send(requested)
         self._verdicts.step(requested)
@@ -112,7 +116,7 @@ class PaymentDriver:
 
     def _due(self) -> list[Payment]:
         """Return the payments that may get a request now."""
-        ids = [self._only] if self._only else next_to_request(self._ledger)
+        ids = [self._only] if self._only else next_to_request(self._ledger, self._held)
         loaded = (payment for payment in map(self._index.load, ids) if payment is not None)
         waiting = (
             p for p in loaded if p.stop is None and p.channel is not None and p.channel.request is None

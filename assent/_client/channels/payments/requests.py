@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
+from collections.abc import Container
 from itertools import islice, zip_longest
 
 from assent._client.channels.news_line import NewsLine
@@ -20,11 +21,12 @@ from cluster.protocol.records.payments import ChannelRequestRecord, StopReason, 
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import read_once
+from lightning.log.state import MAX_PAYMENTS
 
 __all__ = ["expiry", "next_to_request", "request_or_stop"]
 
 _MOST_ACTIVE, _MOST_OPEN = 120, 240
-"""The most requests that the host works on, and with those that wait for people. The log holds 256 payments."""
+"""The most requests that the host works on, and with those that wait for people. Those that peers hold come on top."""
 
 _HEIGHTS_AHEAD = 128
 _BLOCKS_AHEAD = 2_000
@@ -36,14 +38,18 @@ _MOST_REQUESTS = 10
 _EXPIRED = "it was not sent before its deadline, or before the invoice expired"
 
 
-def next_to_request(ledger: Ledger) -> list[bytes]:
-    """Return the ids of the waiting payments that may start now. Tokens take turns, each within its limit."""
+def next_to_request(ledger: Ledger, held: Container[bytes]) -> list[bytes]:
+    """Return the ids of the waiting payments that may start now. Tokens take turns, each within its limit.
+
+    `held` has the ids of the requests whose HTLCs are with peers.
+    """
     index, tokens = ledger.index, list(ledger.index.channels.waiting_tokens())
     if not tokens:
         return []
     requested = index.channels.requested()
-    active = sum(row.progress != UNDECIDED for row in requested)
-    room = max(0, min(_MOST_ACTIVE - active, _MOST_OPEN - len(requested)))
+    counted = [row for row in requested if row.request_id not in held]
+    active = sum(row.progress != UNDECIDED for row in counted)
+    room = max(0, min(_MOST_ACTIVE - active, _MOST_OPEN - len(counted), MAX_PAYMENTS - len(requested)))
     unapproved = Counter(row.token for row in requested if row.progress != SENDING and not row.is_paid)
     having = Counter(row.token for row in requested)
     limits = {token: min(room, index.queue.max_unsigned(token) - unapproved[token]) for token in tokens}

@@ -4,24 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec import field
 from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.requests import Request, Status
 from cluster.features.channels.protocol.transfer import Source, travels_whole
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.tails import TAIL_REVISION
-from lightning.log.state import ISOLATION_RULES, State
-
-CLIENT_TOO_OLD = Refused(
-    "channel-client-too-old",
-    f"the channels follow version {ISOLATION_RULES} of the rules; upgrade Assent on this device",
-)
+from lightning.log.state import ISOLATION_RULES
+from lightning.values import Value
 
 CarryOut = Callable[[Request, Message], Status | HostAnswer | None]
+
+
+class _TooOld(Value, frozen=True):
+    """An older client cannot decode this, and shows the field's name.
+
+    It would read any status that it can verify as "no channels", even with a refusal, and withdraw its fundings.
+    """
+
+    rules: int = field(name="this device is too old for these channels; upgrade Assent here, not on the host")
 
 
 class ClientStates:
@@ -32,7 +37,7 @@ class ClientStates:
 
     def answer(
         self, wallet: WalletParts, carry_out: CarryOut, request: Request, message: Message
-    ) -> Status | HostAnswer | Pieces | None:
+    ) -> Value | None:
         """Return the reply to a client's request, or None if it should ask again."""
         context, client = wallet.context, message.header.sender
         if isinstance(request.asks, AskPieces):
@@ -43,7 +48,7 @@ class ClientStates:
             and wallet.records.state.rules >= ISOLATION_RULES
             and not isinstance(request.asks, HostAsks)
         ):
-            return Status(context.node_id, State(), refused=CLIENT_TOO_OLD)
+            return _TooOld(wallet.records.state.rules)
         status = carry_out(request, message)
         if not isinstance(status, Status) or status.certificate is None or travels_whole(status.state):
             return status

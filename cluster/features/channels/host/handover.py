@@ -28,11 +28,14 @@ from cluster.features.channels.protocol.orders import Done, Reply
 from lightning.group import Group
 from lightning.log import handover
 from lightning.log.state import RECOVERY_RULES, Channel, Stage
-from lightning.log.steps import Handover, NamedSigners, Resume, Retirement
+from lightning.log.steps import Drop, Handover, NamedSigners, Resume, Retirement
 from lightning.values import Refusal
 
 REPEAT_MS = 10_000
 """How long the host waits for `resume` before it passes on all pages again. A member that restarts needs them."""
+
+PAUSE_MS, PAUSE_EVERY_MS = 10_000, 60_000
+"""How long and how often accepts pause for `members`. A lock that never opens must not stop all receipts."""
 
 SLEEPER_MS = 60_000
 """How long the host waits for an old member whose vouch would keep a channel open."""
@@ -48,9 +51,10 @@ class HandoverLeader:
         self._is_agreed = False
         self._retirements: dict[int, Retirement] = {}
         self._is_shown = False
-        self._repeat_at_ms = 0
+        self._repeat_at_ms = self._waits_since_ms = 0
         self._sleeper_until_ms: int | None = None
         self._fill_usual, wallet.log.fill = wallet.log.fill, self._fill
+        wallet.log.fill_alone = self._hand_over
 
     def take_replies(self, sender: bytes, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Take the replies of a node that may be an old member. Return True if a round may be able to end."""
@@ -74,16 +78,25 @@ class HandoverLeader:
         return self._agree if is_due else None
 
     def _fill(self, entry: NextEntry) -> None:
-        if self._wallet.records.state.retiring is not None:
-            if self._is_shown:
-                entry.add(self._resumption(entry.state.channels))
+        if self._wallet.records.state.retiring is None:
+            self._fill_usual(entry)
+        elif self._is_shown:
+            entry.add(self._resumption(entry.state.channels))
+
+    def _hand_over(self, entry: NextEntry) -> None:
+        """Add `members` before any peer's next commitment, and drop the openings that peers have not finished."""
+        wallet, state = self._wallet, entry.state
+        if not self._is_agreed or self._successor is None:
             return
-        if self._is_agreed and self._successor is not None:
-            with suppress(Refusal):  # a later entry finds the revocations counted and the preimages known
-                steps = upgrades(self._wallet, entry.state, RECOVERY_RULES)
-                entry.add(*steps, Handover(self._successor.epoch))
-                return
-        self._fill_usual(entry)
+        drops = [Drop(it.id) for it in state.channels if not it.ours and not it.proposal.we_fund]
+        try:
+            first = upgrades(wallet, state, RECOVERY_RULES)
+            entry.add(*first, *drops, *wallet.preimages.steps(state), Handover(self._successor.epoch))
+        except Refusal:
+            if not any(map(handover.is_being_funded, state.channels)):
+                now_ms = wallet.context.now_ms
+                self._waits_since_ms = self._waits_since_ms or now_ms
+                entry.may_accept = (now_ms - self._waits_since_ms) % PAUSE_EVERY_MS >= PAUSE_MS
 
     def _check_books(self) -> None:
         """Raise Refusal while an open channel lacks its book, as at a new host. `resume` would close it for good."""

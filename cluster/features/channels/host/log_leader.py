@@ -68,6 +68,8 @@ class LogLeader:
         self._is_read = self._is_checked = self._was_behind = self._is_current = False
         self._read_at_ms = -READ_EVERY_MS
         self.reached_at_ms = 0
+        self.fill_alone: Callable[[NextEntry], None] = lambda entry: None
+        """May add steps that go before those of all jobs. The entry then takes no others."""
         self.fill: Callable[[NextEntry], None] = lambda entry: None
         """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
         self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
@@ -286,6 +288,11 @@ class LogLeader:
     def _propose(self) -> None:
         """Store the next entry, with all waiting steps that are valid."""
         building = NextEntry(self._group, self.begun())
+        if not any(_has_back(wish.steps) for wish in self._queued):
+            self.fill_alone(building)
+        if building.steps:
+            self._keep(building)
+            return
         while self._queued:
             try:
                 building.add(*self._queued[0].steps)

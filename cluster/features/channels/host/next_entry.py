@@ -29,6 +29,8 @@ class NextEntry:
         self._group = group
         self.state = begun
         self.steps: list[Step] = []
+        self.may_accept = True
+        """False while a change of members waits for the preimages of earlier accepts."""
         self._bytes = 0
 
     def state_after(self, *steps: Step) -> State:

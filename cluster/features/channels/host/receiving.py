@@ -104,7 +104,9 @@ class Receiver:
             if (accept := self._judge(entry.state, parts, tip)) is None:
                 continue
             more = {part.key[0] for part in parts if not capacity.is_small(part.htlc.msat)}
-            if more and len(at_stake | more) > (covered or 0):
+            if not entry.may_accept:
+                self._hold(parts)
+            elif more and len(at_stake | more) > (covered or 0):
                 self._hold(parts)  # members would refuse its preimage, and its channel would have to close
             else:
                 paying[accept] = parts

@@ -155,6 +155,8 @@ class PaymentNews(Value, frozen=True):
     preimage: Bytes32 | None = None
     trouble: Refused | None = None
     lapsed: Verdicts = ()
+    is_held: Annotated[bool, SINCE_14] = False
+    """True in an answer if a peer has its HTLC, so that the host has room for another payment."""
 
 
 class InvoiceNews(Value, frozen=True):

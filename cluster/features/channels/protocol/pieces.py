@@ -6,8 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from lightning.log.pieces import MAX_PIECES, Head
-from lightning.log.state import MAX_ACCEPTED, Accepted, Channel
+from lightning.log.pieces import MAX_PIECES, Head, Piece
+from lightning.log.state import MAX_ACCEPTED, MAX_PAYMENTS, Accepted, Channel, Paying
 from lightning.log.steps import Certificate
 from lightning.values import MAX_CHANNELS, U16, Bytes32, Value
 
@@ -33,6 +33,12 @@ class Pieces(Value, frozen=True, tag="pieces"):
     head: Head | None = None
     channels: Annotated[tuple[Channel, ...], Meta(max_length=MAX_CHANNELS)] = ()
     accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_ACCEPTED)] = ()
+    payments: Annotated[tuple[Paying, ...], Meta(max_length=MAX_PAYMENTS)] = ()
+
+    @property
+    def pieces(self) -> tuple[Piece, ...]:
+        """The pieces of all kinds."""
+        return (*self.channels, *self.accepted, *self.payments)
 
 
 def notice_of(certificate: Certificate) -> Pieces:

@@ -10,14 +10,12 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from itertools import accumulate
 
-from msgspec.structs import replace
-
 from cluster.features.channels.protocol.orders import CatchUp
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces, notice_of
 from lightning.group import Group
 from lightning.log.certificates import check_certified, check_head, state_hash
-from lightning.log.pieces import Head, Piece, head_of, joined, pieces_of
-from lightning.log.state import ISOLATION_RULES, Accepted, Channel, State
+from lightning.log.pieces import Head, Piece, head_of, joined, pieces_in, pieces_of
+from lightning.log.state import ISOLATION_RULES, Accepted, Channel, Paying, State
 from lightning.log.steps import Certificate
 from lightning.values import encode
 
@@ -41,7 +39,7 @@ def travels_whole(state: State) -> bool:
     """Return True if a state is sent as one value."""
     if state.rules < ISOLATION_RULES:
         return True
-    parts = replace(state, channels=(), accepted=()), *state.channels, *state.accepted
+    parts = head_of(state).shared, *pieces_in(state)
     return all(size <= WHOLE_BYTES for size in accumulate(len(encode(part)) for part in parts))
 
 
@@ -52,7 +50,7 @@ class _Kept:
     used_ms: int
 
     def answer(self, ask: AskPieces) -> Pieces:
-        pieces: tuple[Piece, ...] = (*self.state.channels, *self.state.accepted)
+        pieces = pieces_in(self.state)
         wanted = (pieces[place] for place in dict.fromkeys(ask.places) if place < len(pieces))
         return self.message(wanted, with_head=ask.head)
 
@@ -66,7 +64,8 @@ class _Kept:
             size += len(encode(piece))
         channels = tuple(piece for piece in taken if isinstance(piece, Channel))
         accepted = tuple(piece for piece in taken if isinstance(piece, Accepted))
-        return Pieces(self.certificate.state_hash, self.certificate, head, channels, accepted)
+        payments = tuple(piece for piece in taken if isinstance(piece, Paying))
+        return Pieces(self.certificate.state_hash, self.certificate, head, channels, accepted, payments)
 
 
 class Source:
@@ -150,7 +149,7 @@ class Assembly:
         check_head(group, head, certificate)
         self.head, self.certificate = head, certificate
         self.found: dict[bytes, Piece] = {}
-        self.missing = {key: place for place, key in enumerate(head.channels + head.accepted)}
+        self.missing = {key: place for place, key in enumerate(head.hashes)}
 
     def add(self, pieces: Iterable[Piece]) -> None:
         """Keep the pieces that the head names, and no others."""
@@ -194,7 +193,7 @@ class Receiver:
             self.assemblies[sender] = Assembly(group, part.head, certificate)
             self.assemblies[sender].add(pieces_of(held).values())
         for assembly in self.assemblies.values():
-            assembly.add((*part.channels, *part.accepted))
+            assembly.add(part.pieces)
         return self._progress(sender)
 
     def is_busy_with(self, sender: Hashable) -> bool:

@@ -20,13 +20,13 @@ from cluster.features.channels.protocol.orders import AskLapsed, Judged, Refused
 from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered
-from lightning.log.state import MAX_AHEAD, MAX_PAYMENTS, PAYMENT_RULES
+from lightning.log.sizes import is_shared, max_payments
+from lightning.log.state import MAX_AHEAD, OLD_MAX_PAYMENTS, PAYMENT_RULES, State
 from lightning.log.steps import Lapsed
 from lightning.values import Refusal
 
-MAX_UNDECIDED = MAX_PAYMENTS // 2
-MAX_ACTIVE = MAX_PAYMENTS - MAX_UNDECIDED
-"""The most stored payments that wait for people, and the most others. So each finds a place in the log's state."""
+MAX_UNDECIDED = MAX_ACTIVE = OLD_MAX_PAYMENTS // 2
+"""The most stored payments that wait for people, and the most others that no peer holds. All fit the log."""
 
 MAX_QUEUED, QUEUED_MS = 2_048, 120_000
 """How many payments of one client wait here, and for how long after its last repeat."""
@@ -45,6 +45,11 @@ _FORGOTTEN = trouble(
     PayTrouble.FORGOTTEN,
     "the payment has ended, but the host has lost the proof; ask the payee if it was paid",
 )
+
+
+def held_by_peers(state: State) -> set[bytes]:
+    """Return the ids of the payments that count only against their channels, since they have HTLCs there."""
+    return set() if is_shared(state) else {held.payment.id for held in state.payments if held.parts}
 
 
 class Arrivals:
@@ -102,7 +107,10 @@ class Arrivals:
         wallet = self._wallet
         if not any(self._queues.values()) or not self._is_ready():
             return []
-        active = sum(pending.progress is not Progress.UNDECIDED for pending in self._ledger.open.values())
+        held = held_by_peers(wallet.records.state)
+        active = sum(
+            p.progress is not Progress.UNDECIDED and p.id not in held for p in self._ledger.open.values()
+        )
         logged = {paying.payment.id for paying in wallet.records.state.payments}
         room = min(
             MAX_ACTIVE - active, free_places(wallet.records.state) - len(self._ledger.open.keys() - logged)
@@ -182,7 +190,9 @@ class Arrivals:
         # The state forgets payments only as the log grows, which nothing else may make it do.
         state = wallet.records.state
         is_stuck = (
-            any(self._queues.values()) and len(state.payments) < MAX_PAYMENTS and free_places(state) <= 0
+            any(self._queues.values())
+            and len(state.payments) < max_payments(state)
+            and free_places(state) <= 0
         )
         return wallet.log.commit if is_stuck and self._is_ready() else None
 

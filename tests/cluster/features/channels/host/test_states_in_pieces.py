@@ -1,5 +1,7 @@
 """Members, coordinators and clients pass on states in pieces, and peers share no limit."""
 
+from contextlib import nullcontext
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import Unhosted
@@ -7,7 +9,6 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 from worlds.many_peers import Many
 
-from cluster.features.channels.host.client_states import CLIENT_TOO_OLD
 from cluster.features.channels.protocol import transfer
 from cluster.features.channels.protocol.orders import TOO_MANY, AskExit, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
@@ -117,9 +118,9 @@ def test_an_exit_is_asked_again_if_the_openings_of_other_channels_filled_the_rep
     assert world.finish().phase is Phase.CLOSED
 
 
-@pytest.mark.parametrize(("rules", "refused"), [(3, None), (4, CLIENT_TOO_OLD)])
-def test_an_older_client_gets_a_whole_state_or_is_told_to_upgrade(rules, refused, monkeypatch):
+@pytest.mark.parametrize("rules", [3, 4])
+def test_an_older_client_gets_a_whole_state_or_an_error_and_never_no_channels(rules, monkeypatch):
     world = Cluster(rules=rules).accept()
     monkeypatch.setattr(type(world.hosted().parts.context.versions), "revision", lambda self, who: 8)
-    status = world.status()
-    assert status.refused == refused and len(status.state.channels) == (refused is None)
+    with pytest.raises(ValueError, match="upgrade Assent here") if rules == 4 else nullcontext():
+        assert len(world.status().state.channels) == 1

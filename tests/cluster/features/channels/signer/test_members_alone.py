@@ -4,10 +4,13 @@ import pytest
 from worlds.channel_fellows import DUTY_MS, MSAT, PUSH_SATS, Unhosted
 from worlds.channel_members import HOST
 
+from cluster.features.channels.protocol import transfer
 from cluster.features.channels.protocol.orders import AskExit, Propose, Publish, ShowPreimage
+from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.signer.exchange import IDLE_MS
 from cluster.features.channels.signer.part import channels_of
 from cluster.features.channels.signer.summaries import HEAD_START_MS, STEP_MS
+from cluster.protocol.messages.kinds import Kind
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.promises import listed
 from lightning.log.steps import Revoked
@@ -61,7 +64,8 @@ def test_the_approvals_of_t_owners_close_a_channel_and_one_does_not():
 
 def test_a_signed_commitment_that_one_member_holds_reaches_all():
     cluster = Unhosted().accept()
-    cluster.close(force=True)
+    # The host would publish while `close` fetches the pieces of its answer.
+    cluster._ask(Kind.CHANNEL_REQUEST, Request(CloseChannel(cluster.channel_id, True)), None, HOST)
     order = cluster.take_over(lambda order: isinstance(order, Publish))
     cluster.command("node2", order)
     cluster.listen("node0").run(ms=12_000)
@@ -109,7 +113,11 @@ def test_a_preimage_that_one_member_saw_on_chain_reaches_the_others():
     assert cluster.member("node1").claiming.has_preimage(htlc.payment_hash)
 
 
-def test_a_sleeper_with_a_settled_htlc_catches_up_in_one_exchange_closes_nothing_and_vouches_again():
+@pytest.mark.parametrize("whole_bytes", [transfer.WHOLE_BYTES, 0])
+def test_a_sleeper_with_a_settled_htlc_catches_up_in_one_exchange_closes_nothing_and_vouches_again(
+    whole_bytes, monkeypatch
+):
+    monkeypatch.setattr(transfer, "WHOLE_BYTES", whole_bytes)
     cluster = Unhosted(3, 4).accept().listen("node0")
     (order, htlc), sleeper = cluster.hold_payment(), "node3"
     cluster.stop(sleeper)
@@ -122,7 +130,8 @@ def test_a_sleeper_with_a_settled_htlc_catches_up_in_one_exchange_closes_nothing
     member = cluster.member(sleeper)
     assert member.claiming.is_overdue(cluster.channel_id)
     assert cluster.run(lambda: member.membership.state == cluster.hosted().parts.records.state, ms=3_000)
-    assert [(sender, to) for sender, to, _ in cluster.talk] == [(sleeper, "node0"), ("node0", sleeper)]
+    if whole_bytes:  # pieces take a second exchange
+        assert [(sender, to) for sender, to, _ in cluster.talk] == [(sleeper, "node0"), ("node0", sleeper)]
     heard = channels_of(cluster.node("node0")).exchanges[cluster.wallet.wallet_id].heard
     assert heard[cluster.seats[sleeper].identity.public].missed > 0
     cluster.dark = set()
