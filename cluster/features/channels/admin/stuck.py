@@ -61,7 +61,10 @@ def _of_machines(status: Status, *, has_channels: bool) -> Iterator[ChannelFindi
         yield ChannelFinding("channel-upgrade-waits", severity, text, "upgrade Assent there")
     else:
         text = f"the channels keep older rules, under which one peer can stop them all, and wait for {names}"
-        do = "upgrade and start Assent there (on a client, run `assent channel list`), or remove an unused device"
+        do = (
+            "upgrade and start Assent there (on a client, run `assent channel list`); "
+            "for a device that is gone, run `assent member remove NAME`"
+        )
         yield ChannelFinding("channel-upgrade-waits", INFO, text, do)
 
 

@@ -16,7 +16,11 @@ from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.steps import KnownRules, Upgrade, Verdict
 from lightning.log.validator import RULES
-from lightning.values import Refusal
+from lightning.values import Refusal, Value
+
+
+class _Greeted(Value, frozen=True):
+    revision: int
 
 
 class Upgrader:
@@ -24,6 +28,8 @@ class Upgrader:
 
     def __init__(self, wallet: WalletParts, successor: Group | None) -> None:
         self._wallet, self._successor = wallet, successor
+        self._greeted = wallet.shelves.add("greeted", _Greeted)
+        """The clients that are new enough. Those that are seldom used may never all greet one run of the host."""
         wallet.upgrade_awaits = self.awaited
         self._fill_usual, wallet.log.fill = wallet.log.fill, self._fill
 
@@ -31,6 +37,10 @@ class Upgrader:
         """Wake the log if the upgrade is due."""
         if self._is_due():
             self._wallet.log.wake()
+        elif self._wallet.records.state.rules < RULES and self._wallet.log.leads and not self._is_unused:
+            for key in (each.identity for each in self._wallet.context.roster.clients):
+                if self._stored_revision(key) < TAIL_REVISION <= self._revision(key):
+                    self._greeted.put(_Greeted(TAIL_REVISION), key, is_open=True)
 
     def awaited(self) -> tuple[str, ...]:
         """Return the names of the machines for which the upgrade waits, or after it, of the older members."""
@@ -74,9 +84,15 @@ class Upgrader:
             if sum(said) <= f and not (self._is_unused and all(said)):
                 yield other.name
 
+    def _stored_revision(self, client: bytes) -> int:
+        return self._greeted.open.get(client, _Greeted(0)).revision
+
+    def _revision(self, client: bytes) -> int:
+        return self._wallet.context.versions.revision(client) or self._stored_revision(client)
+
     def _clients(self) -> Iterator[str]:
         context = self._wallet.context
-        revisions = {each.name: context.versions.revision(each.identity) for each in context.roster.clients}
+        revisions = {each.name: self._revision(each.identity) for each in context.roster.clients}
         may_skip_silent = self._is_unused and any(revisions.values())
         for name, revision in revisions.items():
             if revision < TAIL_REVISION and (revision or not may_skip_silent):

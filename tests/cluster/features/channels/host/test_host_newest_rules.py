@@ -4,12 +4,13 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, OTHER
-from worlds.channels import Cluster
+from worlds.channels import DAY_MS, Cluster
 from worlds.older_release import run_older
 from worlds.paying_host import Payers
 
 from cluster.features.channels.admin.hosted import hosted_health
 from cluster.features.channels.protocol.reports import Report
+from cluster.protocol.members.nodes import Exit
 from lightning.log.steps import Verdict
 
 pytestmark = pytest.mark.slow
@@ -47,13 +48,35 @@ def test_an_older_machine_holds_the_upgrade_back_and_payments_go_on(name):
     assert world.settle_orders(world.ordered())[0].preimage
 
 
-def test_machines_that_were_not_heard_may_be_older():
+def test_machines_that_were_not_heard_may_be_older_but_a_client_is_remembered():
     world = Payers(3, 5, rules=3)
     for name in ("node4", "client"):
         world.stop(name)
     world.restart(HOST)
     world.allow_upgrade()
-    assert awaited(world) == ("node4", OTHER, "client") and world.state.rules == 2
+    assert awaited(world) == ("node4", OTHER) and world.state.rules == 2
+
+
+def test_removing_devices_that_are_gone_lets_the_upgrade_go_on():
+    world = Changing(3, 4, rules=3).accept()
+    world.approve(world.edits(world.newcomer("till", "client")))
+    world.allow_upgrade()
+    assert awaited(world) == (OTHER, "till")
+    removal = world.propose_members("node0", world.edits(removed=(OTHER, "till")))
+    world.vote(removal, "node1", "node2")
+    world.advance(15 * DAY_MS)
+    world.wait(lambda: world.state.rules == 4)
+
+
+def test_replacing_a_lost_member_lets_the_upgrade_go_on():
+    world = Changing(3, 4, rules=3, spare=True).accept()
+    world.exchange()
+    world.stop("node3")
+    world.allow_upgrade()
+    assert awaited(world) == ("node3",)
+    world.replace("node3", way=Exit.LOST)
+    world.wait(lambda: world.state.rules == 4)
+    world.exchange()
 
 
 def test_a_false_word_does_not_stop_the_log():
