@@ -32,6 +32,7 @@ _CHANNEL_NOTICES = {
     "channel-host-asked",
     "channel-host-changed",
     "channel-offer-declined",
+    "channel-no-coins",
 }
 
 _LINKS = {

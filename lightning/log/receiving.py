@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -112,6 +112,21 @@ def without_finished(state: State) -> State:
 def channels_at_stake(accepted: Iterable[Accepted]) -> set[bytes]:
     """Return the ids of the channels that must exit, with wallet coins, unless their peers settle these invoices."""
     return {part.channel for each in accepted for part in each.parts if not capacity.is_small(part.msat)}
+
+
+def deadlines_of(accepted: Iterable[Accepted]) -> set[tuple[bytes, int]]:
+    """Return the channel and the expiry of each HTLC of these invoices that can force an exit."""
+    parts = (part for each in accepted for part in each.parts)
+    return {(part.channel, part.expiry) for part in parts if not capacity.is_small(part.msat)}
+
+
+def exits_at_once(deadlines: Collection[tuple[bytes, int]], around: Iterable[tuple[bytes, int]]) -> int:
+    """Return the most channels that may need wallet coins during the exit for one of the deadlines `around`."""
+    counts = (
+        len({channel for channel, other in deadlines if abs(other - expiry) < EXIT_BLOCKS})
+        for expiry in {expiry for _, expiry in around}
+    )
+    return max(counts, default=0)
 
 
 def blocks_needed(group: Group) -> int:

@@ -13,6 +13,9 @@ from policy.profile.wording import rate, sats
 FEE_COINS = 3
 """The most wallet coins that pay for one commitment."""
 
+EXITS_PER_COIN = 8
+"""A coin pays for one transaction in a block, and an exit needs two. So these take 16 of an HTLC's last 36 blocks."""
+
 _COMMITMENT_WEIGHT, _HTLC_WEIGHT = 968, 172
 _CHILD_WEIGHT, _COIN_WEIGHT = 444, 230
 """The weight of a child with the anchor input and one output, and of each wallet input that it adds."""
@@ -48,6 +51,12 @@ def receiving_cost_sats(max_htlcs: int, fee_rate: int) -> int:
 def channels_covered(profile: Profile | None, max_htlcs: int, coins_sats: Iterable[int]) -> int:
     """Return for how many channels the coins can pay `receiving_cost_sats`."""
     return sum(nlargest(FEE_COINS, coins_sats)) // receiving_cost_sats(max_htlcs, exit_rate(profile))
+
+
+def exits_in_time(profile: Profile | None, max_htlcs: int, coins_sats: Iterable[int]) -> int:
+    """Return in how many channels the coins can claim HTLCs before one deadline, if their sum covers that."""
+    cost_sats = receiving_cost_sats(max_htlcs, exit_rate(profile))
+    return max(EXITS_PER_COIN, sum(min(EXITS_PER_COIN, coin // cost_sats) for coin in coins_sats))
 
 
 def missing_coin_sats(needed_sats: int, coins_sats: Iterable[int]) -> int:

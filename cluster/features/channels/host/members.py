@@ -206,6 +206,11 @@ class Members:
         known, t = sorted(count for count in counts if count is not None), self._group.t
         return known[-t] if len(known) >= t else None
 
+    def exits_in_time(self) -> int:
+        """Return in how many channels t members say that the coins can claim HTLCs that expire together."""
+        counts, t = sorted(report.exits_in_time for report in self.reports().values()), self._group.t
+        return counts[-t] if len(counts) >= t else 0
+
     def exit_rate(self) -> int:
         """Return the fee rate for exits that satisfies w members, in sat per 1,000 vB, or else the default."""
         rates, w = sorted(map(_exit_rate_of, self.reports().values())), self._group.w

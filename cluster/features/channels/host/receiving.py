@@ -15,8 +15,9 @@ from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.host.updates import htlc_of
+from cluster.protocol.machine.step import Notice
 from lightning.log import capacity, fee_rates, queries
-from lightning.log.receiving import blocks_needed, channels_at_stake
+from lightning.log.receiving import blocks_needed, channels_at_stake, deadlines_of, exits_at_once
 from lightning.log.state import Add, InvoiceLock, State
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
@@ -27,6 +28,8 @@ from lightning.onion.receiving import Arrived, peel_add
 from lightning.terms import Htlc
 from lightning.values import MAX_HTLCS
 from lightning.wire import messages as wire
+from policy.judging.exit_coins import EXITS_PER_COIN, receiving_cost_sats
+from policy.profile.wording import sats
 
 PARTS_WAIT_MS = 60_000
 """How long the parts of a payment are held before they are failed (BOLT 4)."""
@@ -80,6 +83,7 @@ class Receiver:
     def __init__(self, wallet: WalletParts, invoices: Invoices) -> None:
         self._wallet, self._invoices = wallet, invoices
         self._open: dict[_Key, _Part | Failure] = {}
+        self._warned_at_tip = 0
         self._peeled: dict[bytes, dict[Htlc, _Part | None]] = {}
         """By channel, what `_coming` last found. None stands for an HTLC that pays no invoice."""
 
@@ -100,18 +104,23 @@ class Receiver:
             return
         tip, paying = self._fresh_tip(), {}
         at_stake, covered = channels_at_stake(entry.state.accepted), self._wallet.members.channels_covered()
-        for parts in _payments(self._open.values()):
+        deadlines, most = deadlines_of(entry.state.accepted), self._wallet.members.exits_in_time()
+        for parts in sorted(_payments(self._open.values()), key=lambda each: each[0].since_ms):
             if (accept := self._judge(entry.state, parts, tip)) is None:
                 continue
-            more = {part.key[0] for part in parts if not capacity.is_small(part.htlc.msat)}
+            new = {(part.key[0], part.htlc.expiry) for part in parts if not capacity.is_small(part.htlc.msat)}
+            more = {channel_id for channel_id, _ in new}
             if not entry.may_accept:
                 self._hold(parts)
             elif more and len(at_stake | more) > (covered or 0):
                 self._hold(parts)  # members would refuse its preimage, and its channel would have to close
+            elif exits_at_once(deadlines | new, new) > most:
+                self._hold_for_coins(parts, most, tip)
             else:
                 paying[accept] = parts
+                deadlines |= new
                 at_stake |= more
-        for accept, refusal in entry.add_each(sorted(paying, key=lambda each: paying[each][0].since_ms)):
+        for accept, refusal in entry.add_each(list(paying)):
             # Room comes back as soon as the HTLCs that are accepted now are settled.
             if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):
                 self._hold(paying[accept])
@@ -236,6 +245,19 @@ class Receiver:
     def _reject(self, parts: Sequence[_Part], tip: int) -> None:
         for part in parts:
             self._open[part.key] = Failure(unknown_payment(part.arrived.shared_secret, part.htlc.msat, tip))
+
+    def _hold_for_coins(self, parts: Sequence[_Part], most: int, tip: int) -> None:
+        """Hold parts until other channels have settled. If they fail for that, tell the owner, once in a block."""
+        self._hold(parts)
+        if isinstance(self._open[parts[0].key], Failure) and tip != self._warned_at_tip:
+            self._warned_at_tip, context, wallet_id = tip, self._wallet.context, self._wallet.group.wallet_id
+            coin_sats = EXITS_PER_COIN * receiving_cost_sats(MAX_HTLCS, self._wallet.members.exit_rate())
+            text = (
+                f"declined a payment, since the wallet's coins can close only {most} channels in time, and so many "
+                f"have unsettled payments; each coin of {sats(coin_sats)} serves {EXITS_PER_COIN}, so send it another"
+            )
+            name = context.desk.wallet(wallet_id).charter.name
+            context.turn.notify(Notice(wallet_id, name, text, Trouble.NO_COINS.value))
 
     def _hold(self, parts: Sequence[_Part]) -> None:
         """Leave parts undecided, unless they have waited too long."""

@@ -85,6 +85,8 @@ class Report(Value, frozen=True):
     """Its policy's fee rate for exits, in sat per 1,000 vB."""
     exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()
     """The largest coins that can pay for an exit."""
+    exits_in_time: Annotated[U32, SINCE_14] = MAX_CHANNELS
+    """In how many channels the wallet's coins can claim HTLCs that expire together."""
     dealers: Annotated[Dealers | None, SINCE_14] = None
     book_bits: Annotated[BookBits, SINCE_14] = OLD_MAX_BITS
     offer_rule: Annotated[OfferRule | None, SINCE_14] = None

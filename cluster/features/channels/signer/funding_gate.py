@@ -19,12 +19,12 @@ from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.log.deltas import Selection
-from lightning.log.receiving import channels_at_stake
+from lightning.log.receiving import channels_at_stake, deadlines_of, exits_at_once
 from lightning.log.state import PAYMENT_RULES, Channel, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
-from policy.judging.exit_coins import channels_covered, exit_violations
+from policy.judging.exit_coins import channels_covered, exit_violations, exits_in_time
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import sats
 from policy.verdict import Outcome, Reason
@@ -179,6 +179,11 @@ class FundingGate:
         profile = self._judge.profiles.profile_for(self._membership.wallet_id)
         return min(channels_covered(profile, MAX_HTLCS, self.exit_coins().free_sats), MAX_CHANNELS)
 
+    def exits_in_time(self, coins: ExitCoins | None = None) -> int:
+        """Return in how many channels the free coins, or these, can claim HTLCs that expire together."""
+        profile = self._judge.profiles.profile_for(self._membership.wallet_id)
+        return min(exits_in_time(profile, MAX_HTLCS, (coins or self.exit_coins()).free_sats), MAX_CHANNELS)
+
     def tick(self, turn: Turn) -> None:
         """Store which signed spends the chain has ended."""
         wallet = self.on_chain
@@ -305,12 +310,17 @@ class FundingGate:
         if is_funding and not spend.inputs <= wallet.coins.keys():
             return  # `_shape` makes it wait
         profile = self._judge.profiles.profile_for(self._membership.wallet_id)
-        for channels, coins in exit_coins(wallet, [*self._possible(wallet), spend]).cases(exits):
+        left = exit_coins(wallet, [*self._possible(wallet), spend])
+        for channels, coins in left.cases(exits):
             limits = [each.proposal.limits.max_htlcs for each in channels]
             htlcs = self._htlcs(limits, is_funding=is_funding)
             for tag, text in exit_violations(profile, limits, coins, *htlcs):
                 yield _refusal(tag, text)
                 return
+        deadlines = deadlines_of(self._membership.newest.accepted)
+        if self.exits_in_time(left) < min(count := exits_at_once(deadlines, deadlines), self.exits_in_time()):
+            text = f"{count} channels are being paid, and would need these coins to close by force in time"
+            yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)
 
     def _htlcs(self, limits: list[int], *, is_funding: bool) -> tuple[int, int]:
         """Return for how many incoming and outgoing HTLCs the wallet keeps coins.

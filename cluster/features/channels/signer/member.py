@@ -130,9 +130,7 @@ class Member:
         self.stakes = Stakes(membership, self.claiming, self.judging.gate)
         self.hosts = Hosts(membership, secrets, judge, self.judging)
         self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
-        self.preimages = PreimageOpener(
-            membership, secrets, self.claiming, self.judging.gate.channels_covered
-        )
+        self.preimages = PreimageOpener(membership, secrets, self.claiming, self.judging.gate)
         self.payments = Payments(membership, judge, signing, self.claiming.has_preimage, self.judging.gate)
         self.follower.listeners.append(self.payments.ends.certified)
         self.chain: SharedChain | None = None
@@ -210,6 +208,7 @@ class Member:
             relays=self.claiming.broadcasts.relays,
             exit_rate=self.judging.exit_rate_kvb,
             exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
+            exits_in_time=self.judging.gate.exits_in_time(),
             book_bits=self.judging.book_bits,
             dealers=self.judging.dealers(),
             offer_rule=self.judging.offer_rule(),

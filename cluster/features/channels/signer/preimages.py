@@ -6,12 +6,13 @@ has opened passes its opening on, signed, and one that is shown openings judges 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 
 from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Opening
 from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.revocations import check_current
 from cluster.features.channels.signer.secrets import ChannelSecrets
@@ -20,7 +21,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channel_payloads import PreimageOpened
 from lightning.log import receiving
 from lightning.log.openings import SignedOpening, check_opening, sign_opening
-from lightning.log.state import Accepted, Stage
+from lightning.log.state import ISOLATION_RULES, Accepted, Stage
 from lightning.log.tags import Tag
 from lightning.preimages import InvoiceLock, unlock_preimage
 from lightning.sightings import Sight
@@ -31,21 +32,13 @@ ByHash = tuple[tuple[bytes, tuple[SignedOpening, ...]], ...]
 
 
 class PreimageOpener:
-    """Opens the preimages of one wallet's invoices. It asks no owner, and no freeze stops it.
-
-    `channels_covered` returns in how many channels the wallet's coins can pay for claiming HTLCs, or None if the
-    member does not see them.
-    """
+    """Opens the preimages of one wallet's invoices. It asks no owner, and no freeze stops it."""
 
     def __init__(
-        self,
-        membership: Membership,
-        secrets: ChannelSecrets,
-        claiming: Claiming,
-        channels_covered: Callable[[], int | None],
+        self, membership: Membership, secrets: ChannelSecrets, claiming: Claiming, gate: FundingGate
     ) -> None:
         self._membership, self._secrets, self._claiming = membership, secrets, claiming
-        self._channels_covered = channels_covered
+        self._gate = gate
         self._openings: dict[InvoiceLock, dict[int, SignedOpening]] = {}
         """By invoice and member, the verified openings. This member signs its own only if the preimage is late."""
         self._tried: dict[InvoiceLock, int] = {}
@@ -147,13 +140,21 @@ class PreimageOpener:
     def _check_coins(self, accepted: Accepted) -> None:
         if not receiving.channels_at_stake((accepted,)):
             return
-        if (covered := self._channels_covered()) is None:
+        if (covered := self._gate.channels_covered()) is None:
             raise Refusal(NOT_READY, "this node's chain backend has not reported the wallet's coins")
         # If later invoices counted, a host could get some openings and then make the other members refuse theirs.
         invoices = self._membership.state.accepted
-        if len(receiving.channels_at_stake(invoices[: invoices.index(accepted) + 1])) > covered:
+        deadlines = receiving.deadlines_of(invoices[: invoices.index(accepted) + 1])
+        if len({channel for channel, _ in deadlines}) > covered or self._are_too_many(deadlines, accepted):
             reason = "the wallet's confirmed coins could not pay for claiming this payment on chain"
             raise Refusal(EXIT_COIN, f"{reason}; send the channel wallet another coin")
+
+    def _are_too_many(self, deadlines: set[tuple[bytes, int]], accepted: Accepted) -> bool:
+        # An older host does not know this limit, and a channel closes if the preimage of its HTLC is refused.
+        if self._membership.state.rules < ISOLATION_RULES:
+            return False
+        count = receiving.exits_at_once(deadlines, receiving.deadlines_of((accepted,)))
+        return count > self._gate.exits_in_time()
 
     def _was_unspent(self, sight: Sight, tip: int, channel_id: bytes) -> bool:
         trace, channel = sight.traces[channel_id], self._membership.state.channel(channel_id)

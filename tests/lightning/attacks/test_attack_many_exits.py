@@ -1,0 +1,120 @@
+"""Many peers pay with HTLCs that expire together, take the preimages and fall silent, while fees are high.
+
+A coin pays for one transaction in a block, and each channel needs two before the expiry.
+"""
+
+import pytest
+from worlds.bolt_peer import BoltPeer
+from worlds.channel_members import HOST
+from worlds.many_peers import Many
+from worlds.nested import fresh
+
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.signer import judging
+from cluster.protocol.messages.kinds import Request
+from cluster.protocol.requests.subject import describe
+from lightning.bolt3.commitment import is_marked
+from lightning.bolt3.tx import Input, Output, Tx
+from lightning.log.receiving import EXIT_BLOCKS
+from lightning.onion.codes import Code
+from taproot import Payment, WalletPath, build_psbt
+
+pytestmark = pytest.mark.slow
+
+LIFE_BLOCKS, COIN_SATS = 147, 10_000_000
+
+
+class Crowd(Many):
+    """`revealed` has the preimages that silent peers have got."""
+
+    def __init__(self, channels, coins=1):
+        super().__init__(2, 3, books=channels)
+        self.blocks.unspent.clear()
+        coin = Output(COIN_SATS, self.wallet.public.script(WalletPath(0, 0)))
+        self.blocks.offer(Tx((Input(fresh(), 0, 0),), (coin,) * coins))
+        self.mine()
+        self.peers, self.revealed = [BoltPeer(self.network) for _ in range(channels)], set()
+        for count, peer in enumerate(self.peers, 1):
+            self.use(peer)
+            self.connect()
+            peer.open(500_000)
+            self.wait(lambda count=count: len(self.blocks.mempool) == count)
+        self.mine(6)
+        for peer in self.peers:
+            peer.confirm()
+        self.wait(lambda: all(peer.is_ready for peer in self.peers))
+
+    def pay_at_once(self, peers):
+        for peer, invoice in [(peer, self.invoice(100_000_000)) for peer in peers]:
+            peer.pay(invoice.invoice, self.blocks.tip + LIFE_BLOCKS)
+        self.run(ms=5_000)
+
+    def take_preimages(self, peers):
+        for peer in peers:
+
+            def fall_silent(fulfil, peer=peer):
+                self.revealed.add(fulfil.preimage)
+                peer.receive = lambda message: None
+
+            peer._on_UpdateFulfillHtlc = fall_silent
+        self.pay_at_once(peers)
+
+    def lost(self):
+        """Mine to the expiry, no commitment without its child, and count the HTLCs that are not claimed."""
+        self.feerate, chain, unclaimed = 6_250, self.blocks, set(self.revealed)
+        self.mine(LIFE_BLOCKS - EXIT_BLOCKS)
+        self.run(ms=15_000)
+        for _ in range(EXIT_BLOCKS):
+            self.run(ms=2_000)
+            spends = [spend for tx in chain.mempool.values() for spend in tx.inputs]
+            if not (unclaimed := unclaimed.difference(*(spend.witness for spend in spends))):
+                break
+            parents = {spend.txid for spend in spends}
+            chain.mempool = {
+                key: tx for key, tx in chain.mempool.items() if key in parents or not is_marked(tx)
+            }
+            self.mine()
+        return len(unclaimed)
+
+
+@pytest.fixture(autouse=True)
+def _many_openings(monkeypatch):
+    monkeypatch.setattr(judging, "MAX_VERDICTS_AN_HOUR", 100)
+
+
+def test_a_hostile_host_gets_only_the_preimages_that_can_be_claimed_in_time(monkeypatch):
+    monkeypatch.setattr(Members, "exits_in_time", lambda _: 128)
+    world = Crowd(20)
+    world.take_preimages(world.peers)
+    assert (len(world.revealed), world.lost()) == (8, 0)
+
+
+def test_without_the_rule_htlcs_expire_while_they_wait_for_the_coin(monkeypatch):
+    monkeypatch.setattr("policy.judging.exit_coins.EXITS_PER_COIN", 128)
+    world = Crowd(20)
+    world.take_preimages(world.peers)
+    assert (len(world.revealed), world.lost()) == (20, 2)
+
+
+def test_a_second_coin_serves_more_channels_and_is_kept_for_them():
+    world = Crowd(10, coins=2)
+    world.take_preimages(world.peers)
+    away = Payment(b"\x00\x14" + bytes(20), COIN_SATS - 500)
+    psbt = build_psbt(world.wallet.public, coins=world.coins()[:1], payments=[away], fee_sats=500)
+    subject = describe(world.wallet, Request(psbt, "", bytes(32)), bytes(32))
+    [reason] = world.member("node0").judging.gate.check(subject).reasons
+    assert "10 channels are being paid" in reason.text
+    assert (len(world.revealed), world.lost()) == (10, 0)
+
+
+def test_further_payments_wait_their_turn_and_silent_peers_hold_up_only_like_expiries():
+    world = Crowd(9)
+    *silent, honest = world.peers
+    world.pay_at_once(world.peers)
+    assert all(isinstance(peer.results[0], bytes) for peer in world.peers)
+    world.take_preimages(silent)
+    assert world.be_paid(world.invoice(100_000_000)) == [Code.MPP_TIMEOUT]
+    assert "8 channels" in str(world.seats[HOST].told)
+    world.mine(EXIT_BLOCKS)
+    world.pay_at_once([honest])
+    assert isinstance(honest.results[2], bytes)
