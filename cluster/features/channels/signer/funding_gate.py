@@ -317,7 +317,7 @@ class FundingGate:
             for tag, text in exit_violations(profile, limits, coins, *htlcs):
                 yield _refusal(tag, text)
                 return
-        deadlines = deadlines_of(self._membership.newest.accepted)
+        deadlines = deadlines_of(self._membership.being_paid)
         if self.exits_in_time(left) < min(count := exits_at_once(deadlines, deadlines), self.exits_in_time()):
             text = f"{count} channels are being paid, and would need these coins to close by force in time"
             yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)
@@ -329,7 +329,7 @@ class FundingGate:
         A funding does so for the channels that are being paid, since members open preimages only then.
         """
         state = self._membership.newest
-        at_stake = MAX_HTLCS * len(channels_at_stake(state.accepted))
+        at_stake = MAX_HTLCS * len(channels_at_stake(self._membership.being_paid))
         incoming = at_stake if is_funding or state.rules < PAYMENT_RULES else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments)
 

@@ -2,12 +2,17 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_members import HOST
+from worlds.channel_changes import dealt
+from worlds.channel_hosts import Hosts
+from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 from worlds.many_peers import Many
 
 from cluster.features.channels.admin.figures import exit_height
+from cluster.features.channels.host import accounts, log_leader, updates
 from cluster.features.channels.host.log_leader import LAST_WAIT_MS
+from cluster.features.channels.protocol.handover import AskHandover
+from cluster.features.channels.protocol.requests import Phase
 from lightning.htlc_deadlines import has_revoked_its_htlcs, htlcs_in_flight
 from lightning.log.mutual import is_quiet
 
@@ -93,3 +98,68 @@ def test_the_host_visits_another_channel_only_once_a_second():
     idle.keep_note, began_ms = lambda: visits.append(None), world.now.monotonic_ms
     pay(receive(world))
     assert 2 <= len(visits) <= 2 + (world.now.monotonic_ms - began_ms) // 1_000
+
+
+def test_a_peer_whose_revocation_waits_at_the_host_does_not_count_as_silent(monkeypatch):
+    monkeypatch.setattr(accounts, "UNANSWERED_MS", 2_000)
+    cluster = pay(Cluster().accept())
+    cluster.run(ms=3_000)
+    facts = cluster.shown().facts
+    assert len(cluster.channel.theirs) == 2 and not facts.is_halted and facts.cause is None
+
+
+def test_a_settled_receipt_keeps_no_coins_from_a_funding():
+    cluster = receive(Cluster().accept())
+    assert state(cluster).accepted
+    assert cluster.member("node0").judging.gate._htlcs([30], is_funding=True) == (0, 0)
+
+
+@pytest.mark.parametrize("work", [pay, receive])
+def test_a_forced_close_during_the_wait_ends(work):
+    cluster = work(Cluster().accept())
+    cluster.close(force=True)
+    assert cluster.finish().phase is Phase.CLOSED
+
+
+@pytest.mark.parametrize("is_host_up", [True, False])
+def test_the_commitment_whose_secret_waits_is_punished_or_else_pays_our_balance(is_host_up):
+    cluster, signed = Cluster().accept().listen(), []
+    cluster.on_message = lambda *_: signed.append(cluster.peer.commitment_tx())
+    pay(cluster).on_message = lambda *_: None
+    if not is_host_up:
+        cluster.stop(HOST)
+    cluster.is_peer_up, before = False, cluster.balance_sats()
+    cluster.blocks.offer(max(signed, key=lambda tx: len(tx.outputs)))
+    cluster.mine()
+    if not is_host_up:
+        cluster.restart(HOST)
+    for _ in range(3):
+        cluster.run(ms=5_000)
+        cluster.mine()
+    assert cluster.balance_sats() - before > (950_000 if is_host_up else 290_000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("work", [pay, receive])
+def test_a_new_host_takes_over_during_the_wait(work):
+    cluster = Hosts().open()
+    cluster.pay_invoice(cluster.peer_invoice(8 * MSAT)[0])
+    work(cluster)
+    cluster.stop(HOST)
+    cluster.shelves[OTHER] |= cluster.books
+    cluster.hand_to(OTHER)
+    cluster.wait(lambda: cluster.connection and is_quiet(cluster.channel))
+    assert not pay(cluster).channel.must_close
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("work", [pay, receive])
+def test_the_members_change_during_the_wait(work, monkeypatch):
+    for module in (log_leader, updates):
+        monkeypatch.setattr(module, "LAST_WAIT_MS", 3_600_000)
+    cluster = dealt()
+    cluster.tamper = lambda member, order, reply: None if isinstance(order, AskHandover) else reply
+    cluster.wait(lambda: cluster.hosted().parts.log.is_working and cluster.connection)
+    assert not is_quiet(work(cluster).channel)
+    cluster.tamper = None
+    assert not work(cluster.resume()).channel.must_close
