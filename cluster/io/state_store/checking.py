@@ -9,8 +9,8 @@ from cluster.io.state_store.batches import Batch, Position
 from cluster.io.state_store.feed import RecordLog
 from cluster.io.state_store.findings import Code, Empty, Finding, Seen, StoreFault, judge
 from cluster.io.state_store.mark import Mark
-from cluster.io.state_store.protocol import KeyVersion, NoSuchKey, StateStore, list_all
-from cluster.io.state_store.reading import look, own_names, read_chain
+from cluster.io.state_store.protocol import KeyVersion, NoSuchKey, StateStore
+from cluster.io.state_store.reading import list_objects, look, own_names, read_chain
 from cluster.io.state_store.sealing import Sealer
 from cluster.protocol.records.log import Head
 
@@ -40,7 +40,7 @@ class Checked:
 
 def take_inventory(store: StateStore, sealer: Sealer) -> Inventory:
     """List a store and separate this node's objects from foreign ones."""
-    listed = list_all(store)
+    listed = list_objects(store, sealer)
     names = own_names(sealer, len(listed))
     own = tuple(item for item in listed if item.key in names)
     return Inventory(own, len(listed) - len(own))

@@ -136,7 +136,8 @@ class DirectoryStore:
         limit = min(max(page_size, 0), MAX_PAGE)
         with self._guarded():
             rows = self._connection.execute(
-                "SELECT sort_order, substr(key, 1, ?), version FROM object WHERE store_id = ? AND sort_order < ?"
+                "SELECT sort_order, substr(key, 1, ?), version FROM object"
+                " NOT INDEXED WHERE store_id = ? AND sort_order < ?"  # by the index, each page would sort all keys
                 " AND key <> ? AND substr(key, 1, ?) = ? ORDER BY sort_order DESC LIMIT ?",
                 (
                     MAX_KEY_CHARS + 1,

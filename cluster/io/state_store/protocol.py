@@ -7,7 +7,7 @@ version differs, the whole write is rejected.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -60,7 +60,7 @@ MAX_VERSION = 2**62
 """The highest version accepted. It is unreachable in practice, and can be incremented without overflowing 64 bits."""
 
 MAX_LISTED = 200_000
-"""The maximum number of keys in a listing. A longer listing is rejected."""
+"""The maximum number of keys in a listing. A longer one is rejected, unless the store proves its size."""
 
 MAX_EMPTY_PAGES = 100
 """The most pages without a new key in one listing. A server can send such pages if it filters keys after paging."""
@@ -158,10 +158,15 @@ def check_put(transaction_items: Sequence[KeyValue], delete_items: Sequence[KeyV
         raise ValueError(f"a value may be at most {MAX_VALUE_BYTES} bytes")
 
 
-def list_all(store: StateStore, key_prefix: str = "") -> tuple[KeyVersion, ...]:
-    """Return all keys that start with `key_prefix`. Raise StoreUnavailable if the listing does not end."""
+def list_all(
+    store: StateStore, key_prefix: str = "", is_credible: Callable[[int], bool] = lambda count: False
+) -> tuple[KeyVersion, ...]:
+    """Return all keys that start with `key_prefix`. Raise StoreUnavailable if the listing does not end.
+
+    Each further `MAX_LISTED` keys are taken only if the number so far `is_credible`.
+    """
     listed: dict[str, KeyVersion] = {}
-    token, empty = "", 0
+    token, empty, most = "", 0, MAX_LISTED
     while True:
         page = store.list_key_versions(key_prefix, MAX_PAGE, token)
         before = len(listed)
@@ -169,6 +174,8 @@ def list_all(store: StateStore, key_prefix: str = "") -> tuple[KeyVersion, ...]:
         if not page.next_page_token:
             return tuple(listed.values())
         empty += len(listed) == before
-        if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(listed) > MAX_LISTED:
+        if len(listed) > most and is_credible(len(listed)):
+            most += MAX_LISTED
+        if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(listed) > most:
             raise StoreUnavailable(f"{store.where}: the store's listing of keys does not end")
         token = page.next_page_token

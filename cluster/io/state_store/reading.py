@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -11,13 +12,21 @@ from msgspec import Struct
 
 from cluster.io.state_store.batches import Batch, Position, StoreHead
 from cluster.io.state_store.findings import Code, Empty, Seen, StoreFault
-from cluster.io.state_store.protocol import MAX_PAGE, KeyValue, NoSuchKey, StateStore, StoreDamaged, list_all
+from cluster.io.state_store.protocol import (
+    MAX_PAGE,
+    KeyValue,
+    KeyVersion,
+    NoSuchKey,
+    StateStore,
+    StoreDamaged,
+    list_all,
+)
 from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.log import GENESIS, Head
 
-__all__ = ["Found", "batches_with", "look", "own_names", "read_chain"]
+__all__ = ["Found", "batches_with", "list_objects", "look", "own_names", "read_chain"]
 
 TRIES = 5
 """How many times to read the head and last batch when a concurrent write makes them inconsistent."""
@@ -92,6 +101,19 @@ def batches_with(
         yield batch, version
 
 
+def list_objects(store: StateStore, sealer: Sealer) -> tuple[KeyVersion, ...]:
+    """List a store of any size. One that invents keys cannot show a batch of this node with so high an index."""
+
+    def is_credible(count: int) -> bool:
+        for index in range(count // 2, count, 1 + count // 16):  # some may be damaged
+            with suppress(StoreFault):
+                _batch(store, sealer, index)
+                return True
+        return False
+
+    return list_all(store, is_credible=is_credible)
+
+
 def own_names(sealer: Sealer, listed: int) -> frozenset[str]:
     """Return all keys that this node may have written. `listed`, the store's total key count, bounds the search."""
     return frozenset(sealer.name(role) for role in (HEAD_ROLE, *map(batch_role, range(listed + MAX_PAGE))))
@@ -99,7 +121,7 @@ def own_names(sealer: Sealer, listed: int) -> frozenset[str]:
 
 def _without_head(store: StateStore, sealer: Sealer) -> Empty:
     """Handle a store that lacks its table of contents: return `Empty` if it has no objects, else raise StoreFault."""
-    keys = {item.key for item in list_all(store)}
+    keys = {item.key for item in list_objects(store, sealer)}
     if not keys:
         return Empty()
     if keys & own_names(sealer, len(keys)):
