@@ -3,6 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
+from worlds.channel_fellows import MSAT, PUSH_SATS, Unhosted
 from worlds.channel_members import HOST
 from worlds.hidden_close import Hiding
 from worlds.paying_host import Payers
@@ -12,14 +13,17 @@ from cluster.features.channels.admin.facts import channel_wallets
 from cluster.features.channels.host import probes
 from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
 from cluster.features.channels.protocol.abilities import abilities_of
+from cluster.features.channels.protocol.orders import AskPreimage, Opening, ShowRevocation
 from cluster.features.channels.signer.disk import Disk
 from lightning.bolt3.commitment import is_marked
 from lightning.htlc_deadlines import GRACE_BLOCKS
+from lightning.log import receiving
 from lightning.views import Ending
+from tests.cluster.features.channels.signer.test_member_revocations import World, proof_of
 
 pytestmark = pytest.mark.slow
 
-FULL, LOW, ROOMY = Disk(1_023), Disk(2_047), Disk(2_048)
+EXHAUSTED, FULL, LOW, ROOMY = Disk(511), Disk(1_023), Disk(2_047), Disk(2_048)
 
 
 @pytest.fixture(autouse=True)
@@ -158,3 +162,70 @@ def test_the_process_measures_at_most_once_a_second(monkeypatch, tmp_path, netwo
     assert watch.look(5.0) == Disk(1_023, reserve_mib)
     usage.free = 2**31
     assert [watch.look(now_s).free_mib for now_s in (5.5, 6.0)] == [1_023, 2_048]
+
+
+def withheld(disk):
+    """Return a cluster whose host has the openings of members 0 and 1, and of 2, which is hostile."""
+    world = Unhosted(3, 4).accept()
+    measure(world, disk, "node3")
+    world.peer.pay(world.invoice(MSAT).invoice, world.blocks.tip + 147)
+    order = world.take_over(lambda order: isinstance(order, AskPreimage))
+    for name in ("node0", "node1"):
+        assert isinstance(world.command(name, world.newest, order), Opening)
+    world.stop("node2")
+    return world, order
+
+
+def learn(world, order):
+    world.listen("node0")
+    claimings = [world.member(name).claiming for name in ("node0", "node1", "node3")]
+    world.wait(lambda: all(each.has_preimage(order.payment_hash) for each in claimings), ms=40_000)
+
+
+def test_a_full_member_opens_only_after_its_fellows_and_stores_the_state_beneath():
+    world, order = withheld(FULL)
+    assert not isinstance(world.command("node3", world.newest, order), Opening)
+    learn(world, order)
+    world.stop("node0")
+    world.restart("node3")
+    membership = world.member("node3").membership
+    assert membership.preimages_opened and membership.state.accepted_for(order.payment_hash)
+
+
+@pytest.mark.parametrize("has_rule", [True, False])
+def test_openings_and_preimages_leave_half_of_the_reserve(monkeypatch, has_rule):
+    if not has_rule:
+        monkeypatch.setattr(Disk, "is_exhausted", False)
+    world, order = withheld(EXHAUSTED)
+    disk = world.seats["node3"].disk
+    before = len(disk)
+    learn(world, order)
+    assert any(it.kind.startswith("channel") and "address" not in it.kind for it in disk[before:]) != has_rule
+    world.stop("node0")
+    measure(world, ROOMY, "node3")
+    world.restart("node3")
+    member = world.member("node3")
+    assert member.membership.preimages_opened and member.claiming.has_preimage(order.payment_hash)
+
+
+def test_the_htlc_is_claimed_although_a_restart_has_lost_what_was_in_memory():
+    world, order = withheld(EXHAUSTED)
+    learn(world, order)
+    world.restart("node3")
+    measure(world, EXHAUSTED, "node3")
+    before_sats = world.balance_sats()
+    world.mine(147 - receiving.EXIT_BLOCKS)
+    world.confirms()
+    world.confirms()
+    world.sweep(2)
+    assert world.balance_sats() - before_sats > PUSH_SATS + MSAT // 1_000 - 4_000
+
+
+def test_of_endless_proofs_only_the_one_that_bars_the_exit_is_stored():
+    world = World().open()
+    member = world.members[0]
+    member.member.membership.disk, before = EXHAUSTED, len(member.seat.disk)
+    for number in range(6):
+        member.ask(ShowRevocation(proof_of(world, number)))
+    assert len(member.seat.disk) == before + 1
+    assert member.member.membership.revocations[world.channel.id].number == 5

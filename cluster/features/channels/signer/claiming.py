@@ -290,7 +290,12 @@ class Claiming:
 
     def keep_preimages(self, items: Iterable[bytes], turn: Turn) -> None:
         """Store those of the items that are new preimages of HTLCs."""
-        for preimage in self.preimages.new_among(items):
+        new = self.preimages.new_among(items)
+        if new and self._membership.is_unstored and self._membership.disk.is_exhausted:
+            self.preimages.hold(new)
+            self._outdate()
+            return
+        for preimage in new:
             self._store(Kept(preimage=preimage), turn)
 
     def _approved(self, claim: Claim) -> ClaimTx:

@@ -33,6 +33,11 @@ class Disk(NamedTuple):
         return self.free_mib < self.reserve_mib
 
     @property
+    def is_exhausted(self) -> bool:
+        """True if what a host can cause with every state must stay in memory, to leave room for exits and claims."""
+        return 2 * self.free_mib < self.reserve_mib
+
+    @property
     def trouble(self) -> str:
         """Why the member acknowledges nothing, or ""."""
         return f"{DISK_FULL}: less than {self.reserve_mib:,} MiB are free" if self.is_full else ""

@@ -17,16 +17,18 @@ class KnownPreimages:
     def __init__(self, membership: Membership) -> None:
         self._membership = membership
         self._stored: dict[bytes, bytes] = {}
+        self._unwritten: dict[bytes, bytes] = {}
+        """Those that are only in memory, for lack of free disk."""
 
     def by_hash(self) -> dict[bytes, bytes]:
         """Return all that the member knows."""
         states = self._membership.state, self._membership.newest
         logged = {key: preimage for state in states for key, preimage in _in_log(state) if preimage}
-        return {**self._stored, **logged}
+        return {**self._stored, **self._unwritten, **logged}
 
     def is_stored(self, payment_hash: bytes) -> bool:
-        """Return True if the member has stored this preimage from outside the log."""
-        return payment_hash in self._stored
+        """Return True if the member has this preimage from outside the log."""
+        return payment_hash in self._stored or payment_hash in self._unwritten
 
     def new_among(self, items: Iterable[bytes]) -> list[bytes]:
         """Return the items that are worth storing: preimages of HTLCs that are neither stored nor certified."""
@@ -45,8 +47,20 @@ class KnownPreimages:
 
     def lacking_in_log(self) -> list[bytes]:
         """Return the stored preimages of the certified state's payments and invoices that have none."""
-        logged = _in_log(self._membership.state) if self._stored else ()
-        return [self._stored[key] for key, preimage in logged if preimage is None and key in self._stored]
+        known = self._stored | self._unwritten
+        logged = _in_log(self._membership.state) if known else ()
+        return [known[key] for key, preimage in logged if preimage is None and key in known]
+
+    def hold(self, preimages: Iterable[bytes]) -> None:
+        """Keep preimages in memory, and forget those there whose HTLCs have ended."""
+        wanted = self._wanted()
+        held = self._unwritten | {hash_of(preimage): preimage for preimage in preimages}
+        self._unwritten = {key: preimage for key, preimage in held.items() if key in wanted}
+
+    def take_unwritten(self) -> list[bytes]:
+        """Remove and return the preimages that are only in memory."""
+        held, self._unwritten = self._unwritten, {}
+        return list(held.values())
 
     def add(self, preimage: bytes) -> None:
         """Take a stored preimage."""

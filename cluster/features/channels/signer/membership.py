@@ -32,12 +32,13 @@ from lightning.htlc_deadlines import has_revoked_its_htlcs
 from lightning.log.certificates import certificate_of, certifiers, check_ack, check_certified, sign_verdict
 from lightning.log.commitments import point_of_secret
 from lightning.log.deltas import changed
-from lightning.log.events import Acknowledged, Certified, CloseSigned, LockOpened
+from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.promises import Promises
 from lightning.log.state import ISOLATION_RULES, Accepted, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
+from lightning.log.validator import known_channel
 from lightning.notes import ChannelNote, channel_of
-from lightning.revocation import RevocationProof
+from lightning.revocation import RevocationProof, is_outdated
 from lightning.values import MAX_CHANNELS, Refusal
 
 _T = TypeVar("_T")
@@ -75,6 +76,8 @@ class Membership:
         self.disk = Disk()
         self.is_unstored = False
         """True while the certified state is only in memory, for lack of free disk."""
+        self._unwritten: set[Stored] = set()
+        """The current openings and proofs that are only in memory."""
         self.is_damaged = False
         """True from a start that could not rebuild the signed states, until the next certified one."""
         self._records = EventRecords()
@@ -244,10 +247,30 @@ class Membership:
             self._take(event)
             self.is_unstored = True
             return
-        # A host could ask for the other events with every state, and they need none to be read back.
-        if isinstance(event, Acknowledged | ExitApproved | LockOpened | CloseSigned):
+        if self.disk.is_exhausted and self._can_wait(event):
+            self._take(event)
+            self._unwritten = self._current({*self._unwritten, event})
+            return
+        if not isinstance(event, Certified | RevocationProof):
             self.store_state(turn)
         self._write(event, turn, charge)
+
+    def _can_wait(self, event: Stored) -> bool:
+        """Return True for an event that a host can cause without end, and that fellows would show again."""
+        if not isinstance(event, RevocationProof):
+            return isinstance(event, PreimageOpened) and self.is_unstored
+        channel, before = known_channel(self.state, event.channel), self.revocations.get(event.channel)
+        return self.is_unstored or is_outdated(channel, event) == is_outdated(channel, before)
+
+    def _current(self, events: set[Stored]) -> set[Stored]:
+        return events & {*self.preimages_opened, *self.revocations.values()}
+
+    def store_unwritten(self, turn: Turn) -> None:
+        """Store all that is only in memory."""
+        self.store_state(turn)
+        events, self._unwritten = self._unwritten, set()
+        for event in self._current(events) if events else ():
+            self._write(event, turn, lambda size: None)
 
     def store_state(self, turn: Turn) -> None:
         """Store the certified state, if it is only in memory."""
@@ -336,7 +359,8 @@ class Membership:
             return self._records.needs(entry)
         event = event_in(entry)
         if isinstance(event, RevocationProof):
-            return event == self.revocations.get(event.channel)
+            newest = self.revocations.get(event.channel)
+            return event == newest or newest in self._unwritten
         return not isinstance(event, PreimageOpened) or event in self.preimages_opened
 
 

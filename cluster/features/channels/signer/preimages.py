@@ -60,6 +60,7 @@ class PreimageOpener:
             self._check_in_time(accepted, receiving.blocks_back(membership.group, len(shown)), turn.now)
             # Coins come and go, so a host could else get enough openings and then make the other members refuse.
             if not receiving.may_be_out(membership.group, len(shown)):
+                self._check_room()
                 self._check_coins(accepted)
             membership.store(PreimageOpened(invoice.payment_hash, invoice.lock[:33], shown), turn)
         return Opening(self._secrets.preimage_opening(membership.group, invoice))
@@ -136,6 +137,11 @@ class PreimageOpener:
             raise Refusal(NOT_READY, "this node has no fresh view of the channel on the chain")
         was_unspent = partial(self._was_unspent, sight, sight.tip - blocks_back)
         receiving.check_in_time(group, state, accepted, sight.tip, was_unspent, blocks_back)
+
+    def _check_room(self) -> None:
+        # The members that have acknowledged the invoice can open it without using up this one's reserve.
+        if self._membership.is_unstored:
+            self._membership.disk.check_room()
 
     def _check_coins(self, accepted: Accepted) -> None:
         if not receiving.channels_at_stake((accepted,)):

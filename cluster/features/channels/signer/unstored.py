@@ -18,11 +18,15 @@ class UnstoredState:
     def tick(self, turn: Turn) -> None:
         """Store the state if that is due."""
         membership = self._membership
+        if not membership.disk.is_full:
+            membership.store_unwritten(turn)
+            if unwritten := self._claiming.preimages.take_unwritten():
+                self._claiming.keep_preimages(unwritten, turn)
         if not membership.is_unstored:
             return
         views = (self._claiming.view(channel.id) for channel in membership.channels)
         # A later state may bring the secret of a mined commitment, which changes its ending.
         closes = {(view.closing_txid, view.ending) for view in views if view and view.closing_height}
-        if not membership.disk.is_full or closes - self._closes:
+        if closes - self._closes:
             self._closes |= closes
             membership.store_state(turn)
