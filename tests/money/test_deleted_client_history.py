@@ -3,7 +3,9 @@
 from types import SimpleNamespace
 
 import pytest
-from money.test_channel_money import cluster, made, purse  # noqa: F401
+from money.test_channel_money import CHANNELS, books, cluster, made, purse  # noqa: F401
+from worlds.channel_members import HOST
+from worlds.deleted_history import delete_history
 
 from assent._client.channels import history
 from cluster.features.channels.host.bookings import invoice_key
@@ -11,6 +13,7 @@ from cluster.io.settings.strict_yaml import SettingsError
 from cluster.process.config import parse_config, read_config, write_config
 from cluster.process.config_edit import store_keep_history
 from cluster.process.device_snapshots import NEEDED, write_snapshot
+from lightning.log import deltas
 
 # ruff: noqa: F811 -- fixtures
 
@@ -57,6 +60,34 @@ def test_only_final_requests_and_expired_unpaid_invoices_go(purse, cluster, monk
         assert purse("pay", bill, "--key", "bill", "--yes")["preimage"] == preimage.hex()
         purse.lose_database()
     assert cluster.peer.balances == balances
+
+
+def test_the_accounts_are_the_same_after_every_machine_has_deleted(purse, cluster, monkeypatch):
+    def accounts():
+        purse("channel", "list")
+        funds = purse("balance", *CHANNELS)["in_channels"]
+        sums = {name: sats for name, sats in funds.items() if name.endswith("sats")}
+        return sums, *(purse.printed(command, *CHANNELS) for command in ("export", "history", "payments"))
+
+    monkeypatch.setattr("assent._client.channels.invoices.receiving._LATE_MS", 0)
+    monkeypatch.setattr(history, "WAIT_MS", 0)
+    monkeypatch.setattr(deltas, "WHOLE_EVERY", 2)
+    cluster.be_paid(SimpleNamespace(**purse("invoice", "create", "5000sat", "--key", "sold")))
+    purse("invoice", "status", "sold")
+    purse("pay", cluster.peer_invoice(4_000_000)[0], "--yes")
+    purse("invoice", "create", "6000sat", "--key", "unsold", "--expires", "1m")
+    cluster.run(ms=61_000)
+    purse("invoice", "status", "unsold")
+    before = accounts()
+    assert sorted(row["kind"] for row in books(purse)) == ["invoice", "received"]
+    store_keep_history(purse.datadir, DAY_MS)
+    assert sweep(purse, 2) == ["invoice", "payment-channel-request"]
+    for name in (HOST, *cluster.node_names):
+        delete_history(cluster, name)
+        assert any(record.names_side and not record.side for record in cluster.seats[name].disk)
+    assert accounts() == before
+    purse.lose_database()
+    assert accounts() == before
 
 
 def test_the_request_of_an_open_payment_stays(purse, cluster):

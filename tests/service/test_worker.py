@@ -319,3 +319,14 @@ def test_an_idle_worker_takes_no_lock_until_a_block_comes(make: MakePocket) -> N
         assert locks_in(1)
         pay(pocket, 10_000)
         assert pocket.worker.has_work() and not pocket.worker.rests_until()
+
+
+def test_a_failed_request_for_a_refund_is_repeated_at_each_sync(make: MakePocket) -> None:
+    pocket = make(POLICY)
+    with (
+        mock.patch("cluster.io.walletdb.swaps.Swaps.may_need_refund", return_value=True),
+        mock.patch("assent.service.worker.request_due_refunds", side_effect=StateError("busy")) as request,
+        pocket.serving(),
+    ):
+        assert pocket.serve(15, lambda: request.call_count == 6)
+        assert pocket.worker.rests_until() <= time.monotonic() + 2
