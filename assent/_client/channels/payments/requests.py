@@ -41,7 +41,7 @@ _EXPIRED = "it was not sent before its deadline, or before the invoice expired"
 def next_to_request(ledger: Ledger, held: Container[bytes]) -> list[bytes]:
     """Return the ids of the waiting payments that may start now. Tokens take turns, each within its limit.
 
-    `held` has the ids of the requests whose HTLCs are with peers.
+    `held` has the ids of the requests whose HTLCs are with peers, or that wait for a slow channel.
     """
     index, tokens = ledger.index, list(ledger.index.channels.waiting_tokens())
     if not tokens:

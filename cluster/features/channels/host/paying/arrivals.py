@@ -6,7 +6,7 @@ No member has heard of a payment that waits here. So nothing is stored: its clie
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 
 from cluster.features.channels.host.hosted import WalletParts
@@ -20,13 +20,13 @@ from cluster.features.channels.protocol.orders import AskLapsed, Judged, Refused
 from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered
-from lightning.log.sizes import is_shared, max_payments
-from lightning.log.state import MAX_AHEAD, OLD_MAX_PAYMENTS, PAYMENT_RULES, State
+from lightning.log.sizes import max_payments
+from lightning.log.state import MAX_AHEAD, OLD_MAX_PAYMENTS, PAYMENT_RULES
 from lightning.log.steps import Lapsed
 from lightning.values import Refusal
 
 MAX_UNDECIDED = MAX_ACTIVE = OLD_MAX_PAYMENTS // 2
-"""The most stored payments that wait for people, and the most others that no peer holds. All fit the log."""
+"""The most stored payments that wait for people, and the most others that no peer holds up. All fit the log."""
 
 MAX_QUEUED, QUEUED_MS = 2_048, 120_000
 """How many payments of one client wait here, and for how long after its last repeat."""
@@ -45,11 +45,6 @@ _FORGOTTEN = trouble(
     PayTrouble.FORGOTTEN,
     "the payment has ended, but the host has lost the proof; ask the payee if it was paid",
 )
-
-
-def held_by_peers(state: State) -> set[bytes]:
-    """Return the ids of the payments that count only against their channels, since they have HTLCs there."""
-    return set() if is_shared(state) else {held.payment.id for held in state.payments if held.parts}
 
 
 class Arrivals:
@@ -102,12 +97,12 @@ class Arrivals:
         """Note that a payment has failed."""
         self._failures.setdefault(client, deque(maxlen=MAX_FAILURES)).append(self._wallet.context.now_ms)
 
-    def admit(self) -> list[Pending]:
+    def admit(self, uncounted: Callable[[], set[bytes]]) -> list[Pending]:
         """Store as many payments as the log has places for, and return them."""
         wallet = self._wallet
         if not any(self._queues.values()) or not self._is_ready():
             return []
-        held = held_by_peers(wallet.records.state)
+        held = uncounted()
         active = sum(
             p.progress is not Progress.UNDECIDED and p.id not in held for p in self._ledger.open.values()
         )

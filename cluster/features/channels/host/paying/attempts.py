@@ -12,6 +12,7 @@ from lightning.gossip.graph import Graph
 from lightning.invoices import Payable
 from lightning.log.state import Paying, State
 from lightning.log.updates import live_balances
+from lightning.routing.finding import FirstHop
 from lightning.routing.learning import Failed, learn, note_carried
 from lightning.routing.routes import Route
 from lightning.values import Refusal
@@ -40,6 +41,8 @@ class Attempts:
     is_waiting: bool = False
     """True while something is left to send."""
     search_at_ms: int = 0
+    awaited: dict[bytes, FirstHop | None] = field(default_factory=dict)
+    """The channels that the payment waits for, each with what it could take at the last search."""
 
     @property
     def left_msat(self) -> int:

@@ -13,7 +13,7 @@ from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.pacing import WAIT_MS
-from cluster.features.channels.host.paying.arrivals import Arrivals, held_by_peers
+from cluster.features.channels.host.paying.arrivals import Arrivals
 from cluster.features.channels.host.paying.entering import can_wait, end_payments, enter_payments
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, Judging
 from cluster.features.channels.host.paying.ledger import Ended, Ledger, read_ended
@@ -264,7 +264,7 @@ class Payer:
 
     def _admit(self) -> None:
         self._may_admit = False
-        if admitted := self._arrivals.admit():
+        if admitted := self._arrivals.admit(self._sending.aside):
             self._judging.review(admitted)
             self._ping_ahead()
             self._wallet.log.wake()
@@ -279,7 +279,7 @@ class Payer:
 
     def _news(self, payments: Sequence[Pending]) -> list[PaymentNews]:
         """Return the news of open payments. While the log does not work, that is why they wait."""
-        log, held = self._wallet.log, held_by_peers(self._wallet.records.state)
+        log, held = self._wallet.log, self._sending.aside()
         news = [replace(pending.news(), is_held=pending.id in held) for pending in payments]
         if (refusal := self._wallet.members.silence() if log.is_working else log.obstacle()) is None:
             return news

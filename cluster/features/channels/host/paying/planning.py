@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import lru_cache
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
@@ -38,6 +38,10 @@ _TROUBLES = {
 
 class Later(Refusal):
     """There are no routes now, but there may be when a peer returns or other HTLCs end."""
+
+    def __init__(self, tag: str, reason: str, channel_ids: Sequence[bytes] = ()) -> None:
+        super().__init__(tag, reason)
+        self.channel_ids = channel_ids
 
 
 def quote(wallet: WalletParts, asked: AskQuote) -> Quote:
@@ -107,7 +111,7 @@ def plan(
         routes = find_routes(graph, wish, hoped, failed)
     except NoRoute as ever:
         raise Refusal(_TROUBLES[ever.lack], str(ever)) from None
-    raise why_later(wallet, (route.channel_id for route in routes))
+    raise why_later(wallet, [route.channel_id for route in routes])
 
 
 def _check_open(channels: Sequence[Channel]) -> None:
@@ -125,14 +129,14 @@ def open_channels(wallet: WalletParts, state: State) -> list[Channel]:
     ]
 
 
-def why_later(wallet: WalletParts, channel_ids: Iterable[bytes]) -> Later:
+def why_later(wallet: WalletParts, channel_ids: Sequence[bytes]) -> Later:
     """Return why these open channels cannot carry a payment now."""
     for hosted in (wallet.channels[channel_id] for channel_id in channel_ids):
         if hosted.connection is None or hosted.is_peer_silent:
-            return Later(PayTrouble.PEER_AWAY, unreachable(hosted).reason)
+            return Later(PayTrouble.PEER_AWAY, unreachable(hosted).reason, channel_ids)
         if not hosted.takes_htlcs and (hindrances := ability_of(hosted.channel, hosted.facts).hindrances):
-            return Later(PayTrouble.PEER_AWAY, f"{hindrances[0].why}; see `assent channel list`")
-    return Later(PayTrouble.BUSY, "other payments in flight use the channels' capacity")
+            return Later(PayTrouble.PEER_AWAY, f"{hindrances[0].why}; see `assent channel list`", channel_ids)
+    return Later(PayTrouble.BUSY, "other payments in flight use the channels' capacity", channel_ids)
 
 
 def _takes_htlcs(wallet: WalletParts, channel: Channel) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from hashlib import sha256
 
@@ -13,6 +13,7 @@ from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.attempts import Attempt, Attempts
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_stopped
 from cluster.features.channels.host.paying.ledger import Ledger
+from cluster.features.channels.host.paying.lines import MAX_ASIDE, Lines
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, trouble
 from cluster.features.channels.host.paying.planning import Later
 from cluster.features.channels.host.paying.telling import Teller
@@ -21,6 +22,7 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from lightning.log import queries
 from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat
+from lightning.log.sizes import is_shared
 from lightning.log.state import MAX_PARTS, Paying, Payment, State
 from lightning.log.validator import known_channel
 from lightning.routing.finding import FirstHop, Wish
@@ -61,6 +63,11 @@ class _Room:
         """True if a peer is there, but no channel has a free slot in this entry."""
         return self._has_peer and not any(hop.slots for hop in self.hops.values())
 
+    def lacks(self, awaited: Mapping[bytes, FirstHop | None]) -> bool:
+        """Return True if one of these channels has no free slot, or if all are as they were."""
+        hops = {channel_id: self.hops.get(channel_id) for channel_id in awaited}
+        return hops == awaited or not all(hop and hop.slots for hop in hops.values())
+
     def hops_for(self, msat: int) -> list[FirstHop]:
         """Return the channels for a payment. A small one avoids those that are full of dust, unless all are."""
         hops = list(self.hops.values())
@@ -84,7 +91,7 @@ class _Room:
             for channel_id, amounts_msat in amounts.items():
                 queries.check_room(self.state, known_channel(self.state, channel_id), amounts_msat)
         except Refusal as refusal:
-            raise Later(PayTrouble.NO_CAPACITY, refusal.reason) from None
+            raise Later(PayTrouble.NO_CAPACITY, refusal.reason, list(amounts)) from None
         self._amounts |= amounts
         for route in routes:
             hop = self.hops[route.channel_id]
@@ -101,9 +108,21 @@ class Sending:
         self._by_hash: dict[bytes, Pending] = {}
         """The log approves one payment of a hash at a time."""
         self._freed_at_ms = 0
+        self._lines = Lines()
+        self._is_crowded = False
+
+    def aside(self) -> set[bytes]:
+        """Return the ids of the payments that leave their places to others: a peer has their HTLCs, or is slow."""
+        state, now_ms = self._wallet.records.state, self._wallet.context.now_ms
+        if is_shared(state):
+            return set()
+        return {held.payment.id for held in state.payments if held.parts} | self._lines.aside(
+            self._attempts, now_ms
+        )
 
     def review(self) -> None:
         """Have the next entry built if a payment should look for routes again."""
+        self._is_crowded = 2 * len(self._lines.aside(self._attempts, self._wallet.context.now_ms)) > MAX_ASIDE
         if any(attempts.is_waiting for attempts in self._attempts.values()):
             self._wallet.log.wake()
 
@@ -111,7 +130,7 @@ class Sending:
         """Return the HTLCs to add to `state`, and stop the payments that cannot succeed."""
         has_peer = any(hosted.takes_htlcs for hosted in self._wallet.channels.values())
         room, htlcs = _Room(state, usable, has_peer), []
-        for held in state.payments:
+        for held in sorted(state.payments, key=lambda held: self._rank(held, room)):
             pending = self._ledger.of(held.payment)
             if pending is None or not held.is_approved:
                 continue
@@ -140,6 +159,7 @@ class Sending:
             self._teller.note(pending)
             if (attempts := self._attempts.get(pending.id)) is not None:
                 context = self._wallet.context
+                self._lines.note_paid((it.route.channel_id for it in attempts.out.values()), context.now_ms)
                 attempts.note_paid(context.graph, context.turn.now.wall_ms // 1_000)
 
     def failed(self, htlc: Htlc, reason: bytes, code: int) -> None:
@@ -156,6 +176,11 @@ class Sending:
             del self._by_hash[payment.payment_hash]
         if was_sent:
             self._freed_at_ms = self._wallet.context.now_ms
+
+    def _rank(self, held: Paying, room: _Room) -> int:
+        """Put last, in turns, the payments whose search would likely be in vain. An entry has only a few of those."""
+        attempts = self._attempts.get(held.payment.id)
+        return attempts.search_at_ms if attempts and attempts.awaited and room.lacks(attempts.awaited) else 0
 
     def _advance(self, pending: Pending, held: Paying, room: _Room) -> list[Outgoing]:
         context, attempts = self._wallet.context, self._attempts.get(pending.id)
@@ -175,6 +200,8 @@ class Sending:
             return self._send(pending, attempts, self._routes(held, attempts, room))
         except Later as later:
             assert attempts is not None
+            if later.channel_ids and len(room.state.channels) > 1:
+                attempts.awaited = {key: room.hops.get(key) for key in later.channel_ids}
             self._wait(pending, attempts, later)
         except Refusal as refusal:
             reason = refusal.reason if attempts is None else attempts.explained(refusal.reason)
@@ -190,7 +217,10 @@ class Sending:
             raise Refusal(stop.tag, stop.reason)
         waits = pending.trouble
         if not attempts.rounds and waits is not None and waits.tag != PayTrouble.PEER_AWAY:
-            pending.until_ms = max(pending.until_ms, self._freed_at_ms + TRY_FOR_MS)
+            # Other channels' successes would keep a jammed channel's payments until they have taken every place.
+            is_apart = self._is_crowded and attempts.awaited
+            moved_ms = self._lines.moved_at_ms(attempts.awaited) if is_apart else self._freed_at_ms
+            pending.until_ms = max(pending.until_ms, moved_ms + TRY_FOR_MS)
         if attempts.rounds >= MAX_ROUNDS:
             raise Refusal(PayTrouble.NO_ROUTE, f"{MAX_ROUNDS} attempts have failed")
         if self._wallet.context.now_ms < pending.until_ms:
@@ -249,6 +279,7 @@ class Sending:
                 )
             )
         if routes:
+            attempts.awaited = {}
             attempts.rounds, attempts.is_waiting, pending.trouble = attempts.rounds + 1, False, None
         return htlcs
 

@@ -7,7 +7,7 @@ from worlds.channel_changes import Changing, dealt
 from worlds.many_peers import Many
 
 from cluster.features.channels.host import next_entry
-from cluster.features.channels.host.paying import arrivals
+from cluster.features.channels.host.paying import arrivals, sending
 from cluster.features.channels.protocol.handover import AskHandover
 from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Refused
 from cluster.features.channels.protocol.payments import PayInvoices
@@ -50,6 +50,46 @@ def test_payments_that_a_peer_holds_leave_room_for_those_of_another(rules, monke
     world.ask_news(PayInvoices((request,)))
     world.run(lambda: payment_id in world.ends, ms=5_000)
     assert (payment_id in world.ends and world.ends[payment_id].sent_msat > 0) == (rules == 4)
+
+
+def jammed(count):
+    """Return a wallet whose other channel is full, with that one's peer and so many payments for it."""
+    world = Many(2, 3)
+    honest, jamming = world.add_peer(), world.add_peer()
+    jamming.network.is_holding = True
+    orders = dict(world.order(world.peer_invoice(1_000)[0]) for _ in range(count))
+    world.ask_news(PayInvoices(tuple(orders.values())))
+    world.wait(lambda: len(jamming.network.held) == 30)
+    world.run(ms=15_000)
+    jamming.network.is_holding = False
+    world.use(honest)
+    return world, jamming, orders
+
+
+def is_paid_soon(world):
+    payment_id, request = world.order(world.peer_invoice(1_000)[0])
+    world.ask_news(PayInvoices((request,)))
+    return world.run(lambda: payment_id in world.ends, ms=2_000) and world.ends[payment_id].sent_msat
+
+
+def test_payments_that_wait_for_a_jammed_channel_leave_their_places_to_others(monkeypatch):
+    monkeypatch.setattr(arrivals, "MAX_ACTIVE", 20)
+    world, jamming, orders = jammed(80)
+    assert is_paid_soon(world)
+    assert [it.is_held for it in world.ask_news(PayInvoices(tuple(orders.values()))).payments] == [True] * 80
+    world.use(jamming)
+    jamming.release()
+    world.wait(lambda: orders.keys() <= world.ends.keys())
+    assert all(world.ends[payment_id].sent_msat for payment_id in orders)
+
+
+def test_a_long_line_for_a_jammed_channel_ends_although_others_are_paid(monkeypatch):
+    monkeypatch.setattr(sending, "MAX_ASIDE", 2)
+    world, _, orders = jammed(33)
+    for _ in range(2):
+        world.run(ms=31_000)
+        assert is_paid_soon(world)
+    assert len(orders.keys() & world.ends.keys()) >= 2
 
 
 def test_a_change_of_members_goes_before_a_waiting_commitment(monkeypatch):

@@ -42,7 +42,7 @@ def test_only_unpaid_invoices_use_up_the_allowance_of_a_client(world):
         )
         return world.ask_news(AddInvoices((new,))).invoices[0]
 
-    world.hosted().money._invoices._unpaid = Allowances(2, 3_600_000)
+    world.hosted().money.invoices._unpaid = Allowances(2, 3_600_000)
     first, second, third = ask(), ask(), ask()
     assert (first.refused, second.refused, third.refused.tag) == (None, None, PayTrouble.BUSY)
     world.be_paid(first)
