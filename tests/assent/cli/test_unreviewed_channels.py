@@ -92,7 +92,7 @@ def test_set_up_proposes_nothing_without_it(world, monkeypatch, capsys):
     monkeypatch.setattr(setup, "as_client", lambda call: nullcontext(client))
     monkeypatch.setattr(setup, "with_newest_roster", lambda client: client)
     monkeypatch.setattr(setup, "plan_channel_wallet", lambda *_: proposal)
-    for name in ("print_proposal", "check_new_wallet", "_print_wallet"):
+    for name in ("print_proposal", "check_new_wallet", "_offer_deletion", "_print_wallet"):
         monkeypatch.setattr(setup, name, lambda *_: None)
     monkeypatch.setattr("assent._client.channels.setup.make_wallet", lambda *args, **more: sent.append(args))
     proposal.encoded = b""

@@ -163,7 +163,7 @@ def test_the_service_does_not_repeat_old_figures_while_the_host_refuses_or_its_t
     assert board.channels() == (WELL,)
 
 
-def test_a_service_that_never_reaches_the_host_says_so(clock, monkeypatch):
+def test_a_service_that_never_reaches_the_host_says_so(clock, monkeypatch, tmp_path):
     board = status.StatusBoard(ignore)
     wallet = SimpleNamespace(charter=SimpleNamespace(name="ln"), wallet=SimpleNamespace(may_receive=True))
     client = SimpleNamespace(book=SimpleNamespace(of_wallet=lambda _: wallet))
@@ -178,7 +178,7 @@ def test_a_service_that_never_reaches_the_host_says_so(clock, monkeypatch):
     monkeypatch.setattr(channels, "open_wallet", fail)
     for clock.now_s, expected in ((0, []), (100, []), (130, [{"channels-unchecked": "warning"}])):
         with pytest.raises(PeerError):
-            channels.drive_channels(board.report, None, None, b"", lambda: None)
+            channels.drive_channels(board.report, channels.DataDir(tmp_path), None, b"", lambda: None)
         assert list(map(found, board.channels())) == expected
 
 
