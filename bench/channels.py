@@ -37,6 +37,9 @@ ROWS = ("singles", "batches", "idle")
 TURNS = int(os.environ.get("ASSENT_BENCH_TURNS", "5"))
 BATCH, SINGLES, APART_S = int(os.environ.get("ASSENT_BENCH_BATCH", "300")), 4, 2.0
 
+AFTER_SINGLES_S = 5.0
+"""How long idling is measured after singles. Each node sends one heartbeat in this time."""
+
 SETTLE_S, IDLE_S = 40, 40
 """The last entry follows a payment after 30 s, and the service asks the host every 20 s."""
 
@@ -46,7 +49,7 @@ CPU_BARS = {"singles": {"out": 3.5, "in": 2.5}, "batches": {"out": 1.5, "in": 1.
 RATE_AIM, IDLE_BAR = 0.8, 0.4
 
 _TITLE = f"Payments of {PAYMENT_SATS:,} sat through a channel; CPU in milliseconds for each"
-_ROLES, _LND = ("client", "host", "members"), "lnd to lnd"
+_ROLES, _LND, _NET = ("client", "host", "members"), "lnd to lnd", "less idle"
 
 Figures = dict[str, float]
 Turns = dict[str, list[Figures]]
@@ -99,7 +102,9 @@ def _singles(load: Load, direction: Direction) -> Figures:
 
     pay(first)  # every measured payment follows another
     cost = cost_of(direction.pids, lambda: list(map(pay, invoices)))
-    return {**_each(cost.cpu_ms, SINGLES), "wait (ms)": 1000 * median(waits_s[1:])}
+    idle = cost_of(direction.pids, lambda: time.sleep(AFTER_SINGLES_S))
+    net_ms = sum(cost.cpu_ms.values()) - sum(idle.cpu_ms.values()) * cost.seconds / idle.seconds
+    return {**_each(cost.cpu_ms, SINGLES), _NET: net_ms / SINGLES, "wait (ms)": 1000 * median(waits_s[1:])}
 
 
 def _batch(load: Load, direction: Direction) -> Figures:
@@ -119,7 +124,7 @@ def _alternate(load: Load, directions: Sequence[Direction], row: str) -> Turns:
 
 
 def _costs(measured: dict[str, Turns], disk: str) -> Table:
-    columns = ("a second", "wait (ms)", *_ROLES, "all")
+    columns = ("a second", "wait (ms)", *_ROLES, "all", _NET)
     rows = (
         (
             f"{row}, {name}",
@@ -131,6 +136,7 @@ def _costs(measured: dict[str, Turns], disk: str) -> Table:
     notes = (
         f"Medians of {TURNS} alternating turns of a 3-of-4. All data is on {disk}. Invoices are created beforehand.",
         f"A turn has {SINGLES} singles, {APART_S:g} s apart, whose CPU includes the time between them.",
+        f"'{_NET}' subtracts for that time what the same processes used per second in the next {AFTER_SINGLES_S:g} s.",
         f"A batch has {BATCH:,} payments from {CALLERS} callers.",
     )
     return Table("channels", _TITLE, ("load", *columns), tuple(rows), notes)
@@ -138,7 +144,7 @@ def _costs(measured: dict[str, Turns], disk: str) -> Table:
 
 def _ratio(what: str, turns: Turns, name: str, key: str, bar: float) -> tuple[Cell, ...]:
     ratios = [ours[key] / lnds[key] for ours, lnds in zip(turns[name], turns[_LND], strict=True)]
-    is_met = median(ratios) <= bar if key == "all" else median(ratios) >= bar
+    is_met = median(ratios) <= bar if key in ("all", _NET) else median(ratios) >= bar
     return f"{what}, {name}", median(ratios), min(ratios), max(ratios), bar, "met" if is_met else "MISSED"
 
 
@@ -148,6 +154,9 @@ def _ratios(measured: dict[str, Turns]) -> Table:
         for row, turns in measured.items()
         for name, bar in CPU_BARS[row].items()
     ]
+    if singles := measured.get("singles"):
+        bars = CPU_BARS["singles"].items()
+        rows += (_ratio(f"CPU of singles {_NET}", singles, name, _NET, bar) for name, bar in bars)
     if batches := measured.get("batches"):
         rows += (_ratio("rate of batches", batches, name, "a second", RATE_AIM) for name in ("out", "in"))
     title = "Our six processes, as a ratio to both lnds in the same turn"
