@@ -78,6 +78,7 @@ class Headers:
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.executescript(_TABLES)
         self._recent: dict[bytes, BlockHeader] = {}
+        self._repeated = b""
         if self._db.execute("SELECT 1 FROM head").fetchone() is None:
             first = genesis_block(network.value).header
             row = (
@@ -169,6 +170,9 @@ class Headers:
         Raises:
             ChainFault: the headers do not connect or break a consensus rule.
         """
+        is_repeat = len(batch) == 1 and batch[0].hash == self._repeated == self.hash_at(self.height)
+        if is_repeat and batch[0].time.timestamp() <= now_s + _AHEAD_S:
+            return True  # each poll brings the tip again, which this object has validated
         with self._writing():
             parent = self.height_of(batch[0].previous_block_hash)
             if parent is None:
@@ -176,6 +180,7 @@ class Headers:
             rows = self._validate(batch, parent, now_s)
             new = list(dropwhile(lambda row: self.hash_at(row[0]) == row[2], rows))
             if not new:
+                self._repeated = rows[-1][2]
                 return True
             stored = self._db.execute("SELECT raw FROM head WHERE height >= ?", new[0][:1]).fetchall()
             if (
