@@ -47,6 +47,9 @@ HELD_POLL_MS = 100
 IDLE_AFTER_MS = 20
 """How long no input must arrive before background work starts. Shorter gaps are typical of a signing session."""
 
+IDLE_EVERY_MS = 500
+"""How long after a search that found no background work the loop does not wake for another."""
+
 HELD_MESSAGES = 64
 HELD_BYTES = 8 * 1024 * 1024
 HELD_MS = 20_000
@@ -197,6 +200,7 @@ class Driver:
         self._idle = idle
         self._transcript = transcript
         self._idle_in_ms: int | None = 0
+        self._idle_from_ms = 0
         self._held: dict[bytes, _Held] = {}
         self._wake_at_ms: int | None = None
         self._polled: tuple[zmq.Poller, tuple[object, ...]] | None = None
@@ -314,13 +318,15 @@ class Driver:
             self._idle_in_ms = IDLE_AFTER_MS if rested and not self._rests else None
         timeout_ms = self._poll_timeout_ms()
         if self._idle_in_ms is not None:
-            timeout_ms = min(timeout_ms, self._idle_in_ms)
+            pause_ms = self._idle_from_ms - self._clock().monotonic_ms
+            timeout_ms = min(timeout_ms, max(self._idle_in_ms, pause_ms))
         ready = self._poller(wake.fileno(), links, control_fds).poll(timeout_ms)
         if ready:
             # At rest, input is a heartbeat or the like, which leaves no background work unless it is stored.
             self._idle_in_ms = None if self._rests else IDLE_AFTER_MS
         elif self._idle_in_ms is not None:
             self._idle_in_ms = 0 if self._idle() else None
+            self._idle_from_ms = self._clock().monotonic_ms + IDLE_EVERY_MS if self._idle_in_ms is None else 0
         if (wake.fileno(), select.POLLIN) in ready:
             with suppress(BlockingIOError):
                 wake.recv(64)

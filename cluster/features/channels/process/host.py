@@ -42,6 +42,7 @@ class ChannelHost:
         self._links: PeerLinks | None = None
         self._gossip: GossipWork | None = None
         self._listener: PeerListener | None = None
+        self._found: PeerSide | None = None
         self._has_given_key = False
         self._node_id = b""
 
@@ -99,11 +100,11 @@ class ChannelHost:
                 part.close()
 
     def _host(self) -> PeerSide | None:
-        if HOSTING.name not in self._coordinator.parts.loaded:
-            return None
-        from cluster.features.channels.coordinator import host_of
+        if self._found is None and HOSTING.name in self._coordinator.parts.loaded:
+            from cluster.features.channels.coordinator import host_of
 
-        return host_of(self._coordinator)
+            self._found = host_of(self._coordinator)
+        return self._found
 
     def _key_of(self, host: PeerSide) -> NodeKey | None:
         if not self._has_given_key:

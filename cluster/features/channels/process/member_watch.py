@@ -53,9 +53,8 @@ class MemberWatch:
 
     def pollables(self) -> Iterable[Pollable]:
         """Return the sockets to poll for reading."""
-        news = (
-            () if self._watch is None or CHANNELS in self._node.parts.failed else (self._watch.news.fileno(),)
-        )
+        has_failed = CHANNELS in self._node.parts.failed
+        news = () if self._watch is None or has_failed else (self._watch.news.fileno(),)
         return () if self._sockets is None else (*self._sockets.links.pollables(), *news)
 
     def receive(self) -> list[Arrived]:
@@ -92,8 +91,7 @@ class MemberWatch:
             self._do(self._node.tick)
 
     def _start(self) -> None:
-        from cluster.features.channels.process import disk_watch, fellow_chain, member_sockets
-        from cluster.features.channels.process import watch as channel_watch
+        from cluster.features.channels.process import disk_watch, fellow_chain, member_sockets, watch
         from cluster.features.channels.signer.part import channels_of
 
         node, party, stack = self._node, self._party, self._stack
@@ -105,5 +103,5 @@ class MemberWatch:
         self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)
         stack.callback(self._shared.close)
         if self._chain is not None:
-            self._watch = channel_watch.ChannelWatch(party.datadir, party.config, self._chain.catch_up)
+            self._watch = watch.ChannelWatch(party.datadir, party.config, self._chain.catch_up)
             stack.callback(self._watch.close)
