@@ -98,7 +98,9 @@ class Nodes(PolicedWorld):
         self.perform(name, step)
         return step
 
-    def greet(self, name, sender=HOST, revision=REVISION):
+    def greet(self, name, sender=HOST, revision=REVISION, *, is_first=True):
+        if is_first and (channels := channels_of(self.node(name))):
+            channels._boots.clear()
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self.roster_digest, 0, bytes(32), self.now.wall_ms, ())
         return self.tell(name, Kind.HELLO, hello, sender, session_id=revision)
 

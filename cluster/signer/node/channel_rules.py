@@ -80,8 +80,11 @@ class ChannelDuties(Protocol):
     def needs_anchor(self) -> bool:
         """True if every commit must move the anchor file."""
 
-    def greeted(self, coordinator: bytes) -> None:
-        """Make the reports to a coordinator due."""
+    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
+        """Make the reports to a coordinator due, if it has restarted."""
+
+    def repeat(self, turn: Turn) -> None:
+        """Send the reports again, with the node's greeting."""
 
     def is_heartbeat_due(self) -> bool:
         """Return True once after each freeze or thaw."""

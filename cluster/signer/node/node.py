@@ -295,6 +295,8 @@ class Node(Handlers):
                 turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
             if self.heads.speaks:
                 self.beats.send(self.heads.deeds, turn, self.chain.tip)
+            if self.channel_duties is not None:
+                self.channel_duties.repeat(turn)
             self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
         self.heads.grow(turn.stored)
         self.head = turn.head

@@ -72,7 +72,7 @@ class AddressHandler:
         self._reached: dict[bytes, str] = {}
         self._owed: set[bytes] = set()
         """The coordinators and members that get the addresses at the end of this turn."""
-        self._has_news, self._repeat_at_ms = False, 0
+        self._has_news, self._repeat_at_ms, self._remind_at_ms = False, 0, 0
         self._lacks: dict[bytes, tuple[str, int | None]] = {}
         """By wallet, what it lacks, and when its owner is to be told."""
         fellows.on(Addresses, self._hear, from_guests=True)
@@ -153,6 +153,14 @@ class AddressHandler:
         """Make the addresses due for a coordinator or a member, since it may have restarted."""
         self._owed.add(identity)
 
+    def repeat(self, turn: Turn) -> None:
+        """Send the coordinators the addresses again: now and then, and each time while one is missing."""
+        now_ms = turn.now.monotonic_ms
+        if now_ms >= self._remind_at_ms or any(map(self.maybe_older, self._directories)):
+            self._remind_at_ms = now_ms + REPEAT_MS
+            self._owed.update(self._readers)
+            self.tick(turn)
+
     def tick(self, turn: Turn) -> None:
         """State what has changed, and send what is due."""
         now_ms, own = turn.now.monotonic_ms, self.own
@@ -165,6 +173,7 @@ class AddressHandler:
         for directory in self._directories.values() if self._has_news else ():
             if directory.state(address, self._reached.items(), turn):
                 self._owed.update(self._readers, self._states)
+                self._remind_at_ms = 0
             self._warn(directory, turn)
         owed, self._owed, self._has_news = sorted(self._owed), set(), False
         for directory in self._directories.values() if owed else ():

@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from cluster.features.channels.protocol.orders import AskNonces, Draft, Order, Reply, SignCommitment
 from cluster.features.channels.protocol.reports import Replies, Report
 from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.signer.addresses import AddressHandler
@@ -44,7 +45,10 @@ from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
 
 REPORT_EVERY_MS = 6_000
-"""A coordinator's greeting asks for a report every 5 s, so this timer only makes up for a lost one."""
+"""The longest time between two reports. Usually the node's greeting takes one along after 5 s."""
+
+_ONLY_SIGNING = frozenset({AskNonces, Draft, SignCommitment})
+"""The orders that change nothing but nonces."""
 
 
 class ChannelHandler:
@@ -74,6 +78,7 @@ class ChannelHandler:
         self.addresses = AddressHandler(identity.public, readers, self.fellows)
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
+        self._boots: dict[bytes, bytes] = {}
         self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -148,18 +153,37 @@ class ChannelHandler:
             return self.addresses.needs(entry, wallet_id)
         return wallet_id not in self.members or self.members[wallet_id].needs(entry)
 
-    def receive(self, message: Message, turn: Turn) -> None:
-        """Carry out a coordinator's orders, and send one reply for each. Raise BadMessage if they cannot be counted."""
-        assert isinstance(message.body, ChannelPayload)
-        member = self.members.get(message.header.wallet_id)
-        obey = refuse_stranger if member is None else partial(member.obey, message.header.sender, turn)
-        turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
+    def receive(self, message: Message, turn: Turn) -> bool:
+        """Carry out a coordinator's orders, and send one reply for each. Return False if none can change a report.
 
-    def greeted(self, coordinator: bytes) -> None:
-        """Make the reports to a coordinator due, since it may have restarted."""
-        self.addresses.greeted(coordinator)
-        for wallet_id in self.members:
-            self._reported.pop((coordinator, wallet_id), None)
+        Raise BadMessage if they cannot be counted.
+        """
+        assert isinstance(message.body, ChannelPayload)
+        member, sender = self.members.get(message.header.wallet_id), message.header.sender
+        kinds = set[type]()
+
+        def obey(order: Order) -> Reply:
+            kinds.add(type(order))
+            return refuse_stranger(order) if member is None else member.obey(sender, turn, order)
+
+        turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
+        return not kinds <= _ONLY_SIGNING
+
+    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
+        """Make the addresses and reports due for a coordinator that has restarted."""
+        if self._boots.get(coordinator) != boot_id:
+            self._boots[coordinator] = boot_id
+            self.addresses.greeted(coordinator)
+            for wallet_id in self.members:
+                self._reported.pop((coordinator, wallet_id), None)
+
+    def repeat(self, turn: Turn) -> None:
+        """Send the addresses and reports with the node's greeting, so that a coordinator wakes once for all."""
+        self.addresses.repeat(turn)
+        just_sent_ms = turn.now.monotonic_ms + REPORT_EVERY_MS
+        self._reported = {key: last for key, last in self._reported.items() if last[1] == just_sent_ms}
+        for wallet_id, report in self._reports.items():
+            self._report(wallet_id, report, turn)
 
     def tick(self, turn: Turn) -> bool:
         """Judge this start, and send the reports that are new or due.

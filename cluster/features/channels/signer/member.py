@@ -7,6 +7,8 @@ from functools import partial
 from heapq import nlargest
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from cluster.features.channels.protocol import hosts, orders
 from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
@@ -138,6 +140,7 @@ class Member:
         self.knows_rules = sign_verdict(
             membership.group, KnownRules(RULES), membership.index, membership.sign
         )
+        self._known_terms: tuple[object, Report] | None = None
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""
@@ -186,12 +189,12 @@ class Member:
         due = sorted({*membership.exits_approved, *self.claiming.overdue(), *self.closes.forced})
         approved = (key for key in due if membership.state.channel(key) and self.exits.is_wanted(key))
         facts = tuple(dict.fromkeys((*on_chain.facts, *self._given_up())))
-        return Report(
+        return replace(
+            self._terms(),
             height=membership.state.height,
             tip=on_chain.tip,
             feerate=on_chain.feerate,
             change_index=membership.wallet.next_change,
-            wishes=self.judging.wishes(),
             views=on_chain.views,
             facts=fair_share(facts, 2 * max_channels(membership.state), lambda stated: stated[0].channel),
             claims=on_chain.claims,
@@ -203,16 +206,32 @@ class Member:
             is_low_on_disk=membership.disk.is_low,
             preimages=self.claiming.preimages_for_log(),
             hosting=self.hosts.account()[1],
-            channels_covered=self.judging.gate.channels_covered(),
             back=self.coming_back.request(),
             relays=self.claiming.broadcasts.relays,
-            exit_rate=self.judging.exit_rate_kvb,
-            exit_coins=tuple(nlargest(FEE_COINS, self.judging.gate.exit_coins().free_sats)),
-            exits_in_time=self.judging.gate.exits_in_time(),
-            book_bits=self.judging.book_bits,
             dealers=self.judging.dealers(),
-            offer_rule=self.judging.offer_rule(),
         )
+
+    def _terms(self) -> Report:
+        """Return the part of a report that follows from the policy and the coins alone."""
+        judging, gate, membership = self.judging, self.judging.gate, self.membership
+        profile, free_sats = (
+            self._judge.profiles.profile_for(membership.wallet_id),
+            gate.exit_coins().free_sats,
+        )
+        inputs = profile, membership.group, free_sats, gate.on_chain is None
+        if self._known_terms is None or self._known_terms[0] != inputs:
+            terms = Report(
+                height=0,
+                wishes=judging.wishes(),
+                channels_covered=gate.channels_covered(),
+                exit_rate=judging.exit_rate_kvb,
+                exit_coins=tuple(nlargest(FEE_COINS, free_sats)),
+                exits_in_time=gate.exits_in_time(),
+                book_bits=judging.book_bits,
+                offer_rule=judging.offer_rule(),
+            )
+            self._known_terms = inputs, terms
+        return self._known_terms[1]
 
     def _trouble(self) -> str:
         if (fault := self.membership.fault()) is not None:

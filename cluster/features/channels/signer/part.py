@@ -57,8 +57,7 @@ class ChannelPart(Part):
         """Carry out a host's orders, or take the members' addresses."""
         if message.header.kind is Kind.CHANNEL_ADDRESSES:
             self.handler.addresses.receive(message, turn)
-        else:
-            self.handler.receive(message, turn)
+        elif self.handler.receive(message, turn):
             self.tick(turn)
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:

@@ -20,6 +20,7 @@ from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.records.members import Suspended
+from cluster.signer.node.node import HELLO_EVERY_MS
 from lightning.book import Purpose
 from lightning.log.steps import CertifiedEntry, FactKind
 from lightning.revocation import RevocationProof
@@ -209,9 +210,10 @@ def test_reports_go_to_coordinators_that_read_them_after_a_greeting_and_a_pause_
     world = World()
     member, nodes, host = world.members[0], world.nodes, world.nodes.seats[HOST].identity.public
     assert reports(member, lambda: nodes.greet(member.name, OTHER, (5).to_bytes(32))) == []
-    for _ in range(2):
-        assert reports(member, lambda: nodes.greet(member.name)) == [(host, 0)]
-    assert reports(member, lambda: nodes.tick(member.name, REPORT_EVERY_MS - 1)) == []
+    assert reports(member, lambda: nodes.greet(member.name)) == [(host, 0)]
+    assert reports(member, lambda: nodes.greet(member.name, is_first=False)) == []
+    assert reports(member, lambda: nodes.tick(member.name, HELLO_EVERY_MS)) == [(host, 0)]
+    assert reports(member, lambda: nodes.tick(member.name, HELLO_EVERY_MS - 1)) == []
     assert member.seat.wake_at_ms == nodes.now.monotonic_ms + 1
     assert reports(member, lambda: nodes.tick(member.name, 1)) == [(host, 0)]
     assert reports(member, world.commit) == []
