@@ -8,6 +8,7 @@ This is nested MuSig2 (ePrint 2026/223), which is proven for n-of-n only. Our us
 """
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 
 from curve import Point, Scalar, SecretScalar, Tweak, pubkey_sort, schnorr_verify, tagged_hash, tweaked_key
 from curve.hash import hash_to_scalar
@@ -280,6 +281,8 @@ def _sorted_ids(signers: Sequence[int]) -> tuple[int, ...]:
     return tuple(signers)
 
 
+# A session reads each public nonce several times, and each point costs a square root.
+@lru_cache(maxsize=64)
 def _read_nonce(data: bytes) -> _Nonce:
     if len(data) != PUBNONCE_SIZE:
         raise ValueError(f"a public nonce must be {PUBNONCE_SIZE} bytes")
