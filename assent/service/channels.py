@@ -38,6 +38,9 @@ __all__ = ["ChannelWorker", "drive_channels"]
 _BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
 """The shortest pause between rounds. What arrives meanwhile shares the next round's commits."""
 
+_QUEUE_PAUSE_S = 0.25
+"""The pause while the host has a queue, so that members judge and store the further requests in large batches."""
+
 _PING_LATER_S = 3.0
 """While no news is expected, the client pings every 5 s, since after 6 s it would turn to another coordinator."""
 
@@ -84,6 +87,11 @@ class ChannelWorker:
         self._history.step()
         self._capacity.step(has_changed=has_changed)
         return self._payments.is_busy
+
+    @property
+    def busy_pause_s(self) -> float:
+        """The shortest pause after a round for which `step` returned True."""
+        return _QUEUE_PAUSE_S if self._payments.has_queue else _BUSY_PAUSE_S
 
     def rests_until(self) -> float:
         """Return the monotonic time until which only a message, a new record or a commit can make a step due."""
@@ -143,5 +151,5 @@ def drive_channels(
             with news_line(client, wallet.known.wallet) as line:
                 worker = ChannelWorker(client, wallet, line)
                 while files() == before:
-                    pause_s = _BUSY_PAUSE_S if worker.step() else _IDLE_PAUSE_S
+                    pause_s = worker.busy_pause_s if worker.step() else _IDLE_PAUSE_S
                     watch.wait(pause_s, worker.rests_until(), line.connection.pollables, gather_s=_GATHER_S)

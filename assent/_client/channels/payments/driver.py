@@ -33,6 +33,7 @@ from cluster.features.channels.protocol.payments import (
     PayTrouble,
 )
 from cluster.protocol.messages.types import SignedMessage
+from lightning.values import MAX_HTLCS
 
 __all__ = ["REPEAT_S", "PaymentDriver"]
 
@@ -72,6 +73,8 @@ class PaymentDriver:
         self._repeat_at = self._ask_at = 0.0
         self.is_busy = False
         """True while an answer of the host is expected soon."""
+        self.has_queue = False
+        """True while the host has more payments waiting than one commitment holds."""
         self.is_ready = False
         """True once the host has shown that it takes payments. Only it can end a request, so none is made earlier."""
         self.obstacle: ClusterError | None = None
@@ -97,6 +100,8 @@ class PaymentDriver:
         requested = self._requested()
         self._held &= {row.request_id for row in requested}
         self.is_busy = self._question is not None or any(row.progress != UNDECIDED for row in requested)
+        queued = (row for row in requested if not row.is_paid and row.request_id not in self._held)
+        self.has_queue = sum(row.progress != UNDECIDED for row in queued) > MAX_HTLCS
         self._send(requested)
         self._verdicts.step(requested)
         return has_stored

@@ -82,7 +82,7 @@ def _waits(hosted: Hosted, state: State, *, is_taking: bool) -> bool:
         return False
     if is_taking:
         talk.pacing.note_taken(talk.inbox, now_ms)
-    return talk.pacing.waits(queries.open_parts(state, hosted.id), now_ms)
+    return talk.pacing.waits(queries.open_parts(state, hosted.id), now_ms, is_answering=bool(talk.updates))
 
 
 def _sign(

@@ -38,8 +38,12 @@ class Pacing:
         has_more = sum(isinstance(message, _UPDATES) for message in unread) >= BATCH
         self._peer_until_ms = now_ms + WAIT_MS if has_more and now_ms >= self._peer_until_ms else 0
 
-    def waits(self, open_ids: Iterable[int], now_ms: int) -> bool:
-        """Return True if our commitment should wait. `open_ids` are those of our open HTLCs."""
+    def waits(self, open_ids: Iterable[int], now_ms: int, *, is_answering: bool = False) -> bool:
+        """Return True if our commitment should wait. `open_ids` are those of our open HTLCs.
+
+        A peer that `is_answering` has sent updates that the log has yet to take, and gets twice the time.
+        """
         if now_ms < self._peer_until_ms:
             return True
-        return now_ms < self._batch_until_ms and sum(each in self._batch for each in open_ids) >= BATCH
+        until_ms = self._batch_until_ms + is_answering * WAIT_MS
+        return now_ms < until_ms and sum(each in self._batch for each in open_ids) >= BATCH

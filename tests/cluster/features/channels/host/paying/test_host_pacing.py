@@ -3,7 +3,7 @@
 import pytest
 from worlds.paying_host import SMALL_MSAT, Payers
 
-from cluster.features.channels.host.pacing import BATCH, WAIT_MS
+from cluster.features.channels.host.pacing import BATCH, WAIT_MS, Pacing
 from cluster.features.channels.protocol.payments import Progress
 from lightning.wire.messages import CommitmentSigned
 
@@ -39,6 +39,13 @@ def test_a_batch_that_the_payee_holds_delays_the_next_payment_only_for_a_moment(
     world.peer.release()
     assert all(end.preimage for end in world.settle_orders(*batch, late))
     world.check_rest()
+
+
+def test_a_peer_that_is_answering_a_batch_gets_twice_the_time_and_no_more():
+    pacing, ids = Pacing(), range(BATCH)
+    pacing.note_added(ids, 0)
+    assert not pacing.waits(ids, WAIT_MS) and pacing.waits(ids, WAIT_MS, is_answering=True)
+    assert not pacing.waits(ids, 2 * WAIT_MS, is_answering=True)
 
 
 def add_behind_a_commitment(world):
