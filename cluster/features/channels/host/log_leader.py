@@ -347,6 +347,7 @@ class LogLeader:
             late = yield from self._rounds.ask(order, Acked, need=1, members=(last,), is_valid=is_valid)
             answers.good |= late.good
             answers.refused |= late.refused
+        yield from self._rounds.await_nonces()
         if self._records.pending != entry:
             return
         if len(answers.good) < group.w:

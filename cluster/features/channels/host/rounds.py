@@ -20,6 +20,7 @@ from cluster.features.channels.protocol.orders import (
     TOO_MANY,
     AskNonces,
     CatchUp,
+    Certified,
     Order,
     Refused,
     Reply,
@@ -32,6 +33,9 @@ from lightning.values import Refusal
 RESEND_MS = 2_000
 ROUND_MS = 15_000
 """How long members have to answer. It is well below the minute after which lnd gives up on a connection."""
+
+NONCE_WAIT_MS = 50
+"""How long a certificate waits for a signer that is slower than the first w members."""
 
 _CATCH_UP_EVERY_MS = 1_000
 
@@ -77,6 +81,7 @@ class Rounds:
         self._outbox = Outbox(group, context, members)
         self._caught_up_ms: dict[int, int] = {}
         self._sender = Sender()
+        self._nonces: Inbox | None = None
 
     def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
         """Send orders in a message of their own to those of `members` that can be reached."""
@@ -102,8 +107,15 @@ class Rounds:
 
     def call_roll(self) -> None:
         """Send the members that have not been heard lately an order that changes nothing, so that they answer."""
-        for member in self._members.call() if self._records.certificate is not None else ():
-            self.catch_up(member)
+        if (certificate := self._records.certificate) is not None:
+            self.tell(self._members.call(), Certified(certificate))
+
+    def await_nonces(self) -> Job[None]:
+        """Wait a moment for the nonces last asked for, so that the next message can order their signatures too."""
+        inbox, self._nonces, end_ms = self._nonces, None, self._context.now_ms + NONCE_WAIT_MS
+        while inbox is not None and (inbox.lacking or 0) > 0 and self._context.now_ms < end_ms:
+            self._context.wake_by(end_ms)
+            yield
 
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Keep a member's replies for the rounds that wait for them. Return False if they can wait for others."""
@@ -180,6 +192,7 @@ class Rounds:
                 # A repeat replaces the nonces, so a late reply to the order before must not count.
                 if isinstance(orders[0], AskNonces):
                     inbox, pause_ms = Inbox(), 2 * pause_ms
+                    self._nonces = inbox
                 for index, answers in open_ones.items():
                     self._outbox.put(sorted(answers.waiting), orders[index], (inbox, index))
             inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())

@@ -11,10 +11,13 @@ from worlds.many_peers import Many
 from cluster.features.channels.admin.figures import exit_height
 from cluster.features.channels.host import accounts, log_leader, updates
 from cluster.features.channels.host.log_leader import LAST_WAIT_MS
+from cluster.features.channels.host.outbox import Outbox
 from cluster.features.channels.protocol.handover import AskHandover
+from cluster.features.channels.protocol.orders import CatchUp, Certified, Orders, SignCommitment
 from cluster.features.channels.protocol.requests import Phase
 from lightning.htlc_deadlines import has_revoked_its_htlcs, htlcs_in_flight
 from lightning.log.mutual import is_quiet
+from lightning.values import decode, encode
 
 MSAT = 5_000_000
 
@@ -43,6 +46,20 @@ def test_each_payment_takes_three_entries_and_shows_nothing_in_flight_afterwards
         assert state(cluster).height == height + 3 and cluster.now.monotonic_ms < began_ms + 3_000
         assert not htlcs_in_flight(cluster.channel) and exit_height(state(cluster), cluster.channel) is None
         assert not cluster.hosted().is_busy
+
+
+def test_a_payment_sends_no_state_and_orders_each_signature_with_its_certificate(monkeypatch):
+    cluster, messages, send = receive(pay(Cluster().accept())), [], Outbox._send
+
+    def note(outbox, member, orders, session_id):
+        messages.append({type(order) for order in decode(encode({"orders": orders}), Orders).orders})
+        send(outbox, member, orders, session_id)
+
+    monkeypatch.setattr(Outbox, "_send", note)
+    cluster.hosted().parts.members.blame([0])  # the last member to answer is then a signer
+    pay(receive(cluster))
+    assert not any(CatchUp in kinds for kinds in messages)
+    assert {Certified in kinds for kinds in messages if SignCommitment in kinds} == {True}
 
 
 @pytest.mark.parametrize("work", [pay, receive])
