@@ -1,11 +1,13 @@
 """`channel close` says why a close with stock lnd stalls, and its advice works. The tests share one cluster."""
 
+import os
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
-from threading import Thread
+from threading import Event, Thread
 
 import pytest
 from worlds.channel_cluster import DEPTH, channel_cluster
-from worlds.lnd import TAPROOT, Lnd
+from worlds.lnd import TAPROOT, Lnd, LndError
 
 from assent.demo.local_cluster import COORDINATOR
 
@@ -41,7 +43,7 @@ def lnd(btcd, fee_url, tmp_path_factory):
 @pytest.fixture(scope="module")
 def world(btcd, tmp_path_factory):
     with channel_cluster(tmp_path_factory.mktemp("closes"), btcd) as world:
-        world.deal(3)
+        world.deal(5)
         yield world
 
 
@@ -93,3 +95,29 @@ def test_lnd_signs_closes_without_its_340_sat_also_after_a_reconnection(world, l
     world.reaches(channel, is_connected=True)
     world.close(channel, "--fee", "10sat/vB")
     assert world.amounts_sats(mined(world, channel)) == [SATS - 340 - 1_540]
+
+
+@pytest.mark.parametrize("ours_sats", [300_000, 0])
+def test_a_channel_closes_while_lnd_keeps_probing_it(world, lnd, ours_sats):
+    """Without a balance of ours, lnd's offer needs a new connection, and then the advice for its low fee."""
+    channel, is_over = world.accept_from(lnd, SATS, ours_sats), Event()
+    route = lnd.send_htlc(channel["funding_txid"], 5_000)["route"]
+
+    def probe():
+        while not is_over.wait(0.05):
+            with suppress(LndError, OSError):
+                lnd("POST", "/v2/router/route/send", payment_hash=os.urandom(32), route=route)
+
+    for _ in range(3):
+        Thread(target=probe, daemon=True).start()
+    try:
+        world.until("a probe is open", lambda: world.show(channel)["htlcs"])
+        done = world.run("close", channel["id"], "--yes", "--wait", "0s", "--fee", "3sat/vB")
+        assert "(no answer); the host" not in done.talk
+        if not ours_sats:
+            advice = world.reaches(channel, trouble_code="close-not-relayed")["trouble"]
+            with suppress(ValueError):  # it prints more than JSON
+                lnd.typed(advice.split("`")[1])
+        mined(world, channel)
+    finally:
+        is_over.set()

@@ -60,6 +60,14 @@ def test_without_a_fee_of_ours_only_the_peer_can_mend_a_refused_close(purse):
     assert "not raised" in close(purse, 9, fails=9)
 
 
+@pytest.mark.parametrize("purse", [0], indirect=True)
+def test_the_peers_command_for_a_higher_fee_is_named_after_the_longest_reason(purse):
+    purse.cluster.refused_fees, purse.cluster.fault = range(301), NotTaken("conflict " * 99)
+    text, terms = close(purse, 1, fails=9), purse.cluster.channel.terms
+    assert f"--chan_point {terms.txid[::-1].hex()}:{terms.vout} --sat_per_vbyte 5`" in text
+    assert "Bitcoin nodes refuse" in text and text.endswith("restored from a copy")
+
+
 def test_a_refused_or_passed_over_close_names_a_higher_fee(purse):
     cluster = purse.cluster
     cluster.refused_fees = range(500)

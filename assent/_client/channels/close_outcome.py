@@ -59,7 +59,9 @@ class CloseWatch:
             if self.force or info.closing_txid is None or is_open:
                 return self._unsigned(info)
         if progress.is_refused:
-            why = info.trouble if code == NOT_RELAYED else f"nodes refuse its close, and {info.trouble}"
+            why = (
+                info.trouble if code == NOT_RELAYED else f"Bitcoin nodes refuse its close, and {info.trouble}"
+            )
             # The members may yet get a commitment relayed, with a child that pays for it.
             kind = Waiting if is_ending(info) else ChainError
             return kind(f"the channel is not closed yet: {why}", code="channel-close-not-relayed")
@@ -79,7 +81,7 @@ class CloseWatch:
         is_signed = progress.paid_sats >= self.raised_sats
         advice = f"give --fee {rate}sat/vB or more" if is_signed else "wait, or ask the peer to raise it"
         return ChainError(
-            f"the fee was not raised, and nodes keep the earlier close, which pays {fee_sats:,} sat; {advice}",
+            f"the fee was not raised, and Bitcoin nodes keep the earlier close, which pays {fee_sats:,} sat; {advice}",
             code="channel-close-not-relayed",
         )
 

@@ -92,6 +92,7 @@ class ChannelWorkers:
         if talk.trouble is not None:
             return closing.retry_due(hosted, talk) or updates.reconnect_due(hosted, talk)
         action = sending.owed(hosted, talk) or self._failures.wait_due(talk)
+        action = action or closing.early_shutdown_due(hosted, talk)
         action = action or updates.revocation_due(hosted, talk) or _reading_due(hosted, talk)
         action = action or closing.close_due(hosted, talk)
         return updates.reconnect_due(hosted, talk) if action is None else partial(_talking, talk, action)
@@ -130,7 +131,10 @@ def _read(hosted: Hosted, talk: Talk, message: Message) -> Job[None]:
             closing.take_shutdown(hosted, talk, message)
         case _ if not talk.is_live:
             raise Violation(f"the peer sent {type(message).__name__} before the channel was ready")
-        case wire.UpdateAddHtlc() | wire.UpdateFee():
+        case wire.UpdateAddHtlc():
+            updates.take_update(talk, message)
+            closing.note_added(hosted, talk)
+        case wire.UpdateFee():
             updates.take_update(talk, message)
         case wire.UpdateFulfillHtlc() | wire.UpdateFailHtlc() | wire.UpdateFailMalformedHtlc():
             updates.take_removal(hosted, talk, message)

@@ -15,14 +15,25 @@ from cluster.features.channels.protocol.closes import (
 from cluster.features.channels.protocol.reports import Relay
 from lightning.bolt3.tx import Tx
 from lightning.htlc_deadlines import htlcs_in_flight
+from lightning.log.sessions import terms_of
 from lightning.terms import Htlc
 from lightning.values import Refusal
 from lightning.views import Ending
+from lightning.wire import messages as wire
 
 NO_OFFER_MS = 600_000
 """How long a peer has to offer a close after both sides have sent `shutdown`."""
 
+STILL_ADDING_MS = 60_000
+"""How long after our `shutdown` we may read an HTLC that the peer had sent before it."""
+
 UNCONFIRMED_BLOCKS = 36
+
+_REASON_CHARS = 140
+"""Leaves space in the line for the longest remedy."""
+
+_ONE_OUTPUT_VSIZE = 99
+"""The smallest close, which pays only the peer."""
 
 
 def note_signed(hosted: Hosted) -> None:
@@ -51,7 +62,7 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
     relays, f, is_forced = _relays(hosted), hosted.wallet.group.f, bool(hosted.note.exit_tx)
     what = "the forced close" if is_forced else f"the close with a fee of {_best_fee_sats(hosted):,} sat"
     if reason := _refusal(relays, f):
-        return Refusal(Trouble.CLOSE_NOT_RELAYED, f"nodes refuse {what}: {reason}; {_remedy(hosted)}")
+        return Refusal(Trouble.CLOSE_NOT_RELAYED, f"Bitcoin nodes refuse {what}: {reason}; {_remedy(hosted)}")
     blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
     if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
         text = f"{what} is unconfirmed after {blocks:,} blocks; {_remedy(hosted)}"
@@ -69,8 +80,8 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         text = "the peer is connected, but has not resumed the channel and may have forgotten it"
         advice = f"if that lasts, run {_command(hosted)} {WITH_FORCE}"
         return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; {advice}") if is_late else None
-    if htlcs := htlcs_in_flight(hosted.channel):
-        return _waiting_for(hosted, htlcs)
+    if refusal := _payments_trouble(hosted, talk):
+        return refusal
     if close.has_sent_shutdown and (close.offer or close.their_script is None):
         warning = talk.warning or attempts.warning
         if not (talk.warning or attempts.unanswered or now_ms - close.asked_at_ms >= ANSWER_MS // 2):
@@ -90,6 +101,20 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         return None
     text = f"the channel is shut down, but the peer offers no closing transaction; {_remedy(hosted)}"
     return Refusal(Trouble.CLOSE_NO_OFFER, text)
+
+
+def _payments_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
+    close = talk.close
+    if close.has_sent_shutdown and (close.added_at_ms or 0) - close.asked_at_ms >= STILL_ADDING_MS:
+        text = "the peer keeps sending payments, although it was asked to close"
+        return Refusal(
+            Trouble.CLOSE_UNANSWERED, f"{text}; if that lasts, run {_command(hosted)} {WITH_FORCE}"
+        )
+    if htlcs := htlcs_in_flight(hosted.channel):
+        return _waiting_for(hosted, htlcs)
+    if any(isinstance(message, wire.CommitmentSigned) for message in talk.inbox):
+        return Refusal(Trouble.CLOSE_WAITS, "the close waits for an update of the peer; wait a minute")
+    return None
 
 
 def _waiting_for(hosted: Hosted, htlcs: set[Htlc]) -> Refusal:
@@ -119,15 +144,20 @@ def _remedy(hosted: Hosted) -> str:
     # A replacement pays for its own size on top of the fee that it replaces (BIP 125).
     least_rate = -(-_best_fee_sats(hosted) // CLOSE_VSIZE) + 1 if note.mutual_tx else 1
     most_rate = payable_sats(channel) // CLOSE_VSIZE
+    rate = max(least_rate, -(-hosted.wallet.members.feerate() // 250))
     if most_rate < least_rate:
+        terms = terms_of(channel)
+        rate = max(rate, -(-least_rate * CLOSE_VSIZE // _ONE_OUTPUT_VSIZE))
+        lncli = (
+            f"lncli closechannel --chan_point {terms.txid[::-1].hex()}:{terms.vout} --sat_per_vbyte {rate}"
+        )
         return (
-            f"our {channel.ours[-1].balances.ours_msat // 1000:,} sat cannot pay the fee, so ask the peer to close "
-            f"with {'a higher one' if note.mutual_tx else 'its own'}, or run {_command(hosted)} {WITH_FORCE}"
+            f"our {channel.ours[-1].balances.ours_msat // 1000:,} sat cannot pay the fee, so ask the peer to pay "
+            f"(`{lncli}`), or run {_command(hosted)} {WITH_FORCE}"
         )
     if not note.mutual_tx:
         return f"run {_command(hosted)}, which pays the fee from our balance"
-    rate = min(max(least_rate, -(-hosted.wallet.members.feerate() // 250)), most_rate)
-    return f"run {_command(hosted)} with --fee {rate}sat/vB or more"
+    return f"run {_command(hosted)} with --fee {min(rate, most_rate)}sat/vB or more"
 
 
 def _command(hosted: Hosted) -> str:
@@ -159,7 +189,7 @@ def _refusal(relays: list[Relay], f: int) -> str:
     """Return the commonest reason if more than f members' backends refuse the close and no more take it, or ""."""
     reasons = [relay.refusal for relay in relays if relay.refusal]
     is_refused = len(relays) - len(reasons) <= f < len(reasons)
-    return quoted(max(reasons, key=reasons.count).encode()) if is_refused else ""
+    return quoted(max(reasons, key=reasons.count).encode(), _REASON_CHARS) if is_refused else ""
 
 
 def _relays(hosted: Hosted) -> list[Relay]:

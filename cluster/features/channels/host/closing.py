@@ -49,6 +49,32 @@ def approval_due(hosted: Hosted) -> Action | None:
     return None if closing is None or closing.is_approved else partial(_approve, hosted, closing)
 
 
+def note_added(hosted: Hosted, talk: Talk) -> None:
+    """Remember an HTLC that the peer adds to a channel which is ending."""
+    if hosted.is_ending:
+        talk.close.added_at_ms = hosted.wallet.context.now_ms
+
+
+def early_shutdown_due(hosted: Hosted, talk: Talk) -> Action | None:
+    """Return the action that sends `shutdown` to a peer that still adds HTLCs, since only that makes it stop."""
+    close, channel = talk.close, hosted.channel
+    if close.added_at_ms is None or close.has_sent_shutdown or not _is_wanted(hosted):
+        return None
+    # BOLT 2 forbids it while we have updates to sign.
+    if channel.stage is not Stage.FUNDED or channel.taken or talk.updates or mutual.is_quiet(channel):
+        return None
+    return partial(_send_shutdown, hosted, talk, signing.unusable_nonce(hosted))
+
+
+def _is_wanted(hosted: Hosted) -> bool:
+    note = hosted.note
+    return (
+        (note.closing is not None and note.closing.is_approved)
+        or note.is_shut_down
+        or closes_by_itself(hosted)
+    )
+
+
 def close_due(hosted: Hosted, talk: Talk) -> Action | None:
     """Return the action that sends our `shutdown` or our offer, if one is due."""
     note, channel, close = hosted.note, hosted.channel, talk.close
@@ -57,17 +83,20 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not talk.is_live or channel.stage is not Stage.FUNDED or talk.updates or not mutual.is_quiet(channel):
         return None
     if not close.has_sent_shutdown:
-        is_wanted = closing or note.is_shut_down or closes_by_itself(hosted)
-        return partial(_shut_down, hosted, talk) if is_wanted else None
+        return partial(_shut_down, hosted, talk) if _is_wanted(hosted) else None
     now_ms, attempts = hosted.wallet.context.now_ms, hosted.close
     if close.their_script is None or close.offer:
         wait_ms = ANSWER_MS << min(attempts.unanswered, _MAX_ANSWER_DOUBLINGS)
-        is_late = now_ms >= close.asked_at_ms + wait_ms and (closing is not None or not note.mutual_tx)
+        is_late = now_ms >= close.asked_at_ms + wait_ms and (
+            closing is not None or not note.mutual_tx or close.lacks_nonce
+        )
         return partial(_start_over, hosted, talk) if is_late else None
     if closing is not None:
         return partial(_offer, hosted, talk, close.their_script, closing.fee_sats, closing.request)
     if closes_by_itself(hosted) and not note.paid_sats and (fee_sats := _own_fee_sats(hosted)):
         return partial(_offer_unasked, hosted, talk, close.their_script, fee_sats)
+    if close.lacks_nonce:
+        return talk.connection.hang_up
     # Members cannot verify a `shutdown`, so an offer without a request would let any host make us pay for a close.
     if attempts.idle_since_ms is None:
         attempts.idle_since_ms = now_ms
@@ -117,7 +146,7 @@ def take_shutdown(hosted: Hosted, talk: Talk, message: wire.Shutdown) -> None:
 
 
 def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job[None]:
-    """Sign the peer's offer. If our closee nonce is lost, reconnect: a new `shutdown` brings another."""
+    """Sign the peer's offer. Without a closee nonce, we reconnect after our own offer: a new `shutdown` brings one."""
     close = talk.close
     if not close.has_sent_shutdown or close.their_script is None:
         raise Violation("the peer offered a close before both sides sent shutdown")
@@ -128,7 +157,8 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
         text = f"the fee of {message.fee_sats} sat is above your balance of {their_sats} sat"
         return talk.send(wire.Warn(talk.channel_id, text.encode()))
     if (nonces := close.our_nonces) is None:
-        return talk.connection.hang_up()
+        close.lacks_nonce = True
+        return None
     label, offer, session = _read_offer(hosted, message, nonces)
     try:
         psig = yield from _sign(hosted, offer, session, nonces, None)
@@ -231,7 +261,10 @@ def _new_closee_nonce(hosted: Hosted, talk: Talk) -> Job[bytes]:
 
 
 def _shut_down(hosted: Hosted, talk: Talk) -> Job[None]:
-    nonce = yield from _new_closee_nonce(hosted, talk)
+    _send_shutdown(hosted, talk, (yield from _new_closee_nonce(hosted, talk)))
+
+
+def _send_shutdown(hosted: Hosted, talk: Talk, nonce: bytes) -> None:
     hosted.amend(is_shut_down=True)
     talk.send(wire.Shutdown(talk.channel_id, _our_script(hosted), nonce))
     talk.close.has_sent_shutdown, talk.close.asked_at_ms = True, hosted.wallet.context.now_ms

@@ -70,6 +70,10 @@ class CloseTalk:
     """When we last sent `shutdown` or an offer."""
     fee_sats: int = 0
     retry_at_ms: int | None = None
+    added_at_ms: int | None = None
+    """When the peer last added an HTLC although the channel was ending."""
+    lacks_nonce: bool = False
+    """The peer has made an offer, and we had no closee nonce to sign it."""
 
 
 @dataclass(slots=True)

@@ -97,7 +97,7 @@ class Probes:
         if not queries.may_sign(channel) and queries.spendable_msat(channel):
             yield from (("payment", payment_id) for payment_id in _unsent_ids(state))
         if hosted.is_ending:
-            yield "close", 0
+            yield "close", int(hosted.note.is_shut_down)
 
 
 def _our_updates(channel: Channel) -> Iterator[_Reason]:

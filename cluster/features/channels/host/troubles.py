@@ -100,7 +100,7 @@ def bounded(text: str) -> str:
     return one_line(text)[:_MAX_LINE_CHARS]
 
 
-def quoted(text: bytes) -> str:
+def quoted(text: bytes, most_chars: int = _MAX_QUOTED_CHARS) -> str:
     """Return the start of a peer's text, escaped and in quotes that neither it nor `bounded` can end early."""
-    escaped = one_line(text[:_MAX_QUOTED_CHARS].decode(errors="backslashreplace"))
-    return '"' + escaped[:_MAX_QUOTED_CHARS].replace('"', "'") + '"'
+    escaped = one_line(text[:most_chars].decode(errors="backslashreplace"))
+    return '"' + escaped[:most_chars].replace('"', "'") + '"'

@@ -123,6 +123,45 @@ def test_a_close_ends_the_wait():
     assert world.run(lambda: world.peer.closes, ms=SOON_MS)
 
 
+def probed_for_ever(world, *, heeds_shutdown=True):
+    """Make the peer answer each failure with another probe."""
+    peer = waiting(world).peer
+    take_failure = peer._on_UpdateFailMalformedHtlc
+
+    def probe_again(failure):
+        take_failure(failure)
+        if not (heeds_shutdown and peer.is_shut_down):
+            peer.add(1)
+
+    peer._on_UpdateFailMalformedHtlc = probe_again
+    return world
+
+
+def test_endless_probes_do_not_hold_up_a_close():
+    world = probed_for_ever(Cluster().accept())
+    world.close()
+    assert world.run(lambda: world.peer.closes, ms=SOON_MS)
+
+
+def test_the_peers_offer_is_signed_although_our_shutdown_came_before_the_last_commitment():
+    world = probed_for_ever(Cluster().accept(push_msat=0))
+    world.close()
+    assert world.run(lambda: world.peer.is_shut_down and world.peer.is_quiet, ms=SOON_MS)
+    world.peer.offer_close()
+    assert world.run(lambda: world.peer.closes, ms=PACE_MS)
+
+
+def test_a_peer_that_probes_despite_shutdown_stays_paced_and_is_named():
+    world = probed_for_ever(Cluster().accept(), heeds_shutdown=False)
+    before = locks_left(world.channel)
+    world.close()
+    world.run(ms=PACE_MS)
+    assert world.shown().trouble.tag == "close-waits"
+    world.run(ms=5 * PACE_MS)
+    assert "keeps sending payments" in world.shown().trouble.reason
+    assert before - locks_left(world.channel) <= 2 * MAX_PASSES + 7
+
+
 def test_a_clock_that_was_set_back_makes_no_wait_longer():
     world = waiting()
     world.hosted().parts.shelves["bursts"].open[world.channel_id] += 86_400_000
