@@ -44,6 +44,7 @@ from cluster.process.control_socket import process_at
 from cluster.process.party import opened
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.backup_channels import channels_in
 from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
@@ -233,9 +234,11 @@ def _check_links(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
 def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
     for wallet in status.wallets:
         if wallet.stage == Stage.COMPLETE and not has_copy_outside(datadir, wallet.wallet_id):
+            has_channels = channels_in(Node(datadir).backup(wallet.name).file.encode())[0]
             yield Problem(
                 ProblemCode.NO_BACKUP_ELSEWHERE,
-                f"no backup of wallet {wallet.name} has been verified on another disk",
+                f"no backup of wallet {wallet.name} has been verified on another disk"
+                + (", and a copy from before a channel opened cannot recover it" if has_channels else ""),
                 f"run `assent backup show --wallet {wallet.name} --out /media/stick/{wallet.name}.json`, then "
                 "`assent backup check` on that file; keep it with a seed phrase, away from all devices",
             )

@@ -160,6 +160,8 @@ def backup_check(call: Call, *, file: Path) -> None:
             "words": list(copy.fingerprint),
             "epoch": copy.epoch,
             **_shares_field(copy.shares),
+            **({"lacks_channels": True} if copy.lacks_channels else {}),
         },
-        f"{file}: a whole copy of wallet {name}",
+        f"{file}: a whole copy of wallet {name}"
+        + (" as it was, but it lacks present channels; make a new one" if copy.lacks_channels else ""),
     )

@@ -246,6 +246,7 @@ def test_nothing_that_the_host_merely_says_ends_a_payment(purse, cluster):
     cluster.lie = None
     cancelled = purse("cancel", pending["payment"]["id"], "--wait", "0s", fails=5)
     assert (cancelled["outcome"], standing(cancelled)) == ("pending", ("cancelling", False))
+    assert "unsigned" not in purse.said
     cluster.peer.release()
     assert purse("pay", text)["preimage"] == preimage.hex()
     assert "payment.paid_after_stop" in [event.type for event in events(purse)]
@@ -597,3 +598,8 @@ def test_an_invoice_is_not_queued_without_the_rules_of_channels(purse, cluster):
         with pytest.raises(ValueError, match="ChannelIntake"):
             accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
         assert wallet.ledger.index.with_key("k") is None
+
+
+def test_the_bare_figure_under_the_channels_lines_has_a_label(purse):
+    purse.printed("balance")
+    assert purse.said.rstrip().endswith(", on chain:")

@@ -124,6 +124,7 @@ def test_the_setup_offers_30_days_without_a_question(purse):
         purse("channel", "setup", "--keep-history", text)
         config = read_config(purse.datadir)
         assert config.keep_channel_history_ms == keep_ms and f"keep_channel_history: {text}" in purse.said
+        assert "each other device" in purse.said
         assert parse_config(write_config(config).decode(), "") == config
 
 

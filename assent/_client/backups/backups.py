@@ -205,6 +205,7 @@ class VerifiedCopy:
             elsewhere.
         epoch: the roster epoch in which the copy was made.
         shares: the shares that the copy restores, or None if the nodes had never changed.
+        lacks_channels: this member has a channel that the copy cannot recover.
     """
 
     wallet: Wallet
@@ -214,6 +215,7 @@ class VerifiedCopy:
     fingerprint: tuple[str, ...]
     epoch: int
     shares: Sharing | None = None
+    lacks_channels: bool = False
 
 
 def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
@@ -247,6 +249,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     copy, wallet = read_backup_file(path)
     swaps = swaps_of_file(progress, path)
     role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
+    lacks_channels = False
     if role in {"client", "viewer"}:
         name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
@@ -254,7 +257,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         original, _ = open_backup(content := export_backup(datadir, name).content)
         check_copy(path, copy, original)
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
-        if set(channels_in(content)[0]) - set(channels_in(given)[0]):
+        if lacks_channels := not set(channels_in(content)[0]) <= set(channels_in(given)[0]):
             progress(CopyLacksChannels(str(path)))
         if settings_in(content) not in {b"", settings_in(given)}:
             progress(CopyLacksSettings(str(path)))
@@ -267,7 +270,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
-    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing)
+    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing, lacks_channels)
 
 
 def verify_written(datadir: DataDir, path: Path, content: bytes, wallet: Wallet) -> bool:

@@ -39,11 +39,14 @@ def _wallet_warnings(
     by_id: Mapping[bytes, Ability], awake: int, must_stay_on: int
 ) -> Iterator[ChannelWarning]:
     skipped: set[Condition | Limit] = set()
-    if awake < must_stay_on and any(
-        each.condition in (Condition.MEMBERS_ASLEEP, Condition.HALTED) for each in by_id.values()
+    told = [each for ability in by_id.values() for each in ability.hindrances]
+    lacks_room = any(each.code is Limit.DISK_LOW for each in told)
+    if (
+        awake < must_stay_on
+        and not lacks_room
+        and any(each.condition in (Condition.MEMBERS_ASLEEP, Condition.HALTED) for each in by_id.values())
     ):
         skipped.add(Condition.MEMBERS_ASLEEP)
-        told = (each for ability in by_id.values() for each in ability.hindrances)
         advice = next((each.do for each in told if each.tag == "members-asleep"), "start the others")
         yield ChannelWarning(
             ChannelWarningCode.MEMBERS_ASLEEP,
@@ -52,7 +55,7 @@ def _wallet_warnings(
         )
     for key, ability in by_id.items():
         for each in (each for each in ability.hindrances if each.code not in skipped):
-            if each.code in (Limit.FROZEN, Limit.DISK_LOW):
+            if each.code in (Limit.FROZEN, Limit.DISK_LOW, Limit.TOO_FEW_COINS):
                 skipped.add(each.code)
                 yield ChannelWarning(ChannelWarningCode(each.code), each.line)
             else:

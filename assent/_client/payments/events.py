@@ -79,7 +79,7 @@ class WithdrawalPlanned(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a line that names the payment."""
-        return f"{'cancel' if self.on_chain else 'withdraw the unsigned'} {self.summary}"
+        return f"{'cancel' if self.on_chain else 'withdraw'} {self.summary}"
 
 
 class AncestorsUsed(Event, frozen=True):

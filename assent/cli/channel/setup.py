@@ -127,8 +127,8 @@ def _offer_deletion(call: Call, keep_ms: int | None) -> None:
     if keep_ms is not None:
         setting = keep_history_for([call.locate(role) for role in ("", "coordinator", "client")], keep_ms)
         call.output.talk(
-            f"Set `{setting}` on this device. Add that line to config.yaml on the other members and the host; "
-            "each takes it up at its next start."
+            f"Set `{setting}` on this device. Add that line to config.yaml on each other device with a member or "
+            "the host; each takes it up at its next start."
         )
     elif not read_config(call.locate("client")).keep_channel_history_ms:
         call.output.talk(

@@ -106,6 +106,8 @@ def _print_balance(
         movable = _capacity_lines(name, channels[name]) if name in channels else []
         for line in map(output.amounts, owned + movable):
             lines.append(line) if sys.stdout.isatty() else output.talk(line)
+    if (channels or elsewhere) and not (sys.stdout.isatty() or output.as_json):
+        output.talk(f"wallet {funds.wallet}, on chain:")
     if elsewhere:
         facts["channel_wallets"] = list(elsewhere.values())
     output.give(

@@ -263,6 +263,20 @@ def test_a_backup_that_cannot_be_read_back_does_not_replace_the_old_one(
     assert file.read_bytes() == early
 
 
+def test_the_check_and_the_doctor_say_that_a_copy_lacks_channels(
+    home: Home, told: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    early = told("node0", "show", "--wallet", "vault")["backup"].encode() + b"\n\n"
+    (tmp_path / "early.json").write_bytes(early)
+    assert "lacks_channels" not in told("node0", "check", str(tmp_path / "early.json"))
+    for module in ("assent._client.backups.backups", "assent._device.doctor"):
+        monkeypatch.setattr(f"{module}.channels_in", lambda file: ([] if file == early else [b"note"], 0))
+    monkeypatch.setattr("assent._device.doctor.has_copy_outside", lambda *_: False)
+    assert told("node0", "check", str(tmp_path / "early.json"))["lacks_channels"]
+    problems = _check_backups(home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets()))
+    assert "before a channel opened" in next(problems).text
+
+
 def test_the_doctor_asks_for_a_new_copy_until_a_complete_one_is_verified(
     home: Home, told: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -9,6 +9,7 @@ from worlds.hidden_close import Hiding
 from worlds.paying_host import Payers
 
 from assent._client.channels.health import health_of
+from assent._client.channels.totals import totals_of
 from cluster.features.channels.admin.facts import channel_wallets
 from cluster.features.channels.host import probes
 from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
@@ -18,6 +19,7 @@ from cluster.features.channels.signer.disk import Disk
 from lightning.bolt3.commitment import is_marked
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving
+from lightning.values import Refusal
 from lightning.views import Ending
 from tests.cluster.features.channels.signer.test_member_revocations import World, proof_of
 
@@ -41,9 +43,13 @@ def stored_bytes(world, name):
     return sum(len(record.content) for record in world.seats[name].disk if record.kind.startswith("channel"))
 
 
-def own_findings(world, name):
+def own_health(world, name):
     [wallet] = channel_wallets(world.node(name), world.node(name).judge, world.now)
-    return {finding.code: finding for finding in wallet.health.findings}
+    return wallet.health
+
+
+def own_findings(world, name):
+    return {finding.code: finding for finding in reversed(own_health(world, name).findings)}
 
 
 def client_findings(world):
@@ -137,6 +143,41 @@ def test_nothing_is_paid_or_accepted_unless_w_members_have_room():
     )
     measure(world, ROOMY, "node2", "node3")
     assert isinstance(world.be_paid(invoice)[0], bytes) and "channel-disk-low" not in client_findings(world)
+
+
+def test_a_full_member_is_not_called_asleep():
+    world = Payers()
+    measure(world, FULL, "node2")
+    for _ in range(2):
+        [warning] = totals_of(world.status(), 3).warnings
+        assert warning.code == "disk-low" and "free space on node2" in warning.message
+        world.run(ms=20_000)
+    assert world.shown().trouble.tag == "channel-disk-low"
+    assert health_of(world.wallet, world.roster, world.status(), None).spare_for_updates == -1
+    world.stop("node1")
+    world.run(ms=20_000)
+    assert totals_of(world.status(), 3).warnings[0].code == "members-asleep"
+
+
+def test_members_hear_of_each_others_disks():
+    world = Unhosted(2, 3).accept()
+    world.listen("node0")
+    measure(world, FULL, "node2")
+    assert "node2" in own_findings(world, "node0")["channel-disk-low"].text
+    assert [own_health(world, name).spare_for_updates for name in ("node0", "node2")] == [-1, -1]
+    measure(world, ROOMY, "node2")
+    assert "channel-disk-low" not in own_findings(world, "node0")
+
+
+def test_members_hear_at_once_that_one_is_ready_again(monkeypatch):
+    world = Unhosted(2, 3).accept()
+    with monkeypatch.context() as patch:
+        patch.setattr(world.member("node2").membership, "fault", lambda: Refusal("not-ready", "it starts"))
+        world.listen("node0")
+        world.wait(lambda: "channel-updates-stopped" in own_findings(world, "node0"))
+        world.run(ms=6_000)
+    world.run(ms=6_000)
+    assert "channel-updates-stopped" not in own_findings(world, "node0")
 
 
 def test_members_that_are_all_full_say_so_and_still_close_by_force():

@@ -9,6 +9,8 @@ from worlds.channel_members import HOST
 from worlds.many_peers import Many
 from worlds.nested import fresh
 
+from assent._client.channels.health import health_of
+from assent._client.channels.totals import totals_of
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.signer import judging
 from cluster.protocol.messages.kinds import Request
@@ -118,3 +120,23 @@ def test_further_payments_wait_their_turn_and_silent_peers_hold_up_only_like_exp
     world.mine(EXIT_BLOCKS)
     world.pay_at_once([honest])
     assert isinstance(honest.results[2], bytes)
+
+
+def coin_findings(world):
+    findings = health_of(world.wallet, world.roster, world.status(), None).findings
+    return [f"{it.text}; {it.do}" for it in findings if it.code == "channel-exit-coins"]
+
+
+@pytest.mark.parametrize("coins", [1, 2])
+def test_the_owner_hears_of_too_few_coins_before_any_payment_waits(coins):
+    world = Crowd(9, coins)
+    warnings = [it.message for it in totals_of(world.status(), 3).warnings if it.code == "too-few-coins"]
+    assert warnings == coin_findings(world)
+    assert ["only 8 of 9 channels" in text for text in warnings] == [True] * (2 - coins)
+
+
+def test_the_doctor_names_the_sum_that_receiving_lacks(monkeypatch):
+    monkeypatch.setitem(globals(), "COIN_SATS", 200_000)
+    world = Crowd(2)
+    [text] = coin_findings(world)
+    assert f"{world.status().missing_sats:_}sat more" in text

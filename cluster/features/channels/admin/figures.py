@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
+from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from lightning.group import Group
 from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, overdue
 from lightning.log.book_life import book_warning
@@ -18,7 +18,16 @@ from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
 from policy.judging.exit_coins import exit_cost_sats, htlcs_cost_sats, missing_coin_sats
 
-__all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "spare", "spare_for_updates"]
+__all__ = [
+    "books_of",
+    "exit_height",
+    "late_duty",
+    "missing_sats",
+    "nearest",
+    "spare",
+    "spare_for_updates",
+    "spare_with_room",
+]
 
 UNSIGNED_BLOCKS, UNCONFIRMED_BLOCKS = 2, 12
 """How many blocks may pass a duty over before it is late: while nothing is signed, and after that."""
@@ -73,6 +82,14 @@ def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[in
 def spare(members: Iterable[MemberHeard], need: int) -> int:
     """Return how many more members may fail before fewer than `need` take part. One that is unknown counts."""
     return sum(member.is_awake is not False and not member.trouble for member in members) - need
+
+
+def spare_with_room(health: ChannelHealth, low_on_disk: Collection[str]) -> int | None:
+    """Return `spare_for_updates` without the members on which no payment can count for lack of disk."""
+    if health.spare_for_updates is None:
+        return None
+    roomy = (member for member in health.members if member.name not in low_on_disk)
+    return min(health.spare_for_updates, spare(roomy, health.must_stay_on))
 
 
 def spare_for_updates(

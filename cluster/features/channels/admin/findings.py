@@ -19,6 +19,7 @@ __all__ = [
     "WARNING",
     "blocks",
     "loss",
+    "low_disks",
     "standstill",
     "unplaced",
     "with_findings",
@@ -151,6 +152,13 @@ def _own_part(health: ChannelHealth) -> Iterator[ChannelFinding]:
         yield ChannelFinding(
             "channel-handover", WARNING, text, "keep the host and all old and new members running"
         )
+
+
+def low_disks(names: str, *, has_coins: bool) -> ChannelFinding:
+    """Return the finding about other machines that report little free disk."""
+    text = f"little disk space is free on {names}, so payments may stop"
+    do = "run `assent doctor` there, and free space"
+    return ChannelFinding("channel-disk-low", WARNING if has_coins else INFO, text, do)
 
 
 def _view(health: ChannelHealth) -> Iterator[ChannelFinding]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import takewhile
 
+from msgspec.structs import replace
+
 from cluster.admin.channel_replies import (
     ChannelDeadline,
     ChannelFinding,
@@ -20,6 +22,7 @@ from cluster.features.channels.admin.figures import (
     nearest,
     spare,
     spare_for_updates,
+    spare_with_room,
 )
 from cluster.features.channels.admin.findings import (
     CRITICAL,
@@ -29,6 +32,7 @@ from cluster.features.channels.admin.findings import (
     UNKNOWN,
     WARNING,
     loss,
+    low_disks,
     standstill,
     unplaced,
     with_findings,
@@ -122,10 +126,11 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
     lacks_log = membership.certificate is None and bool(member.hosts.kept.notes) and hearing.has_host()
     also = (
         *_coin_findings(member, live),
-        *_disk_findings(membership.disk, has_coins=bool(live)),
+        *_disk_findings(membership.disk, hearing.fellows_low_on_disk(), has_coins=bool(live)),
         *_standstill(member, judge, health, now),
     )
-    return with_findings(health, lacks_policy=lacks_policy, lacks_log=lacks_log, also=also)
+    health = with_findings(health, lacks_policy=lacks_policy, lacks_log=lacks_log, also=also)
+    return replace(health, spare_for_updates=spare_with_room(health, hearing.low_on_disk()))
 
 
 def _coin_findings(member: Member, live: list[Channel]) -> Iterator[ChannelFinding]:
@@ -140,7 +145,9 @@ def _coin_findings(member: Member, live: list[Channel]) -> Iterator[ChannelFindi
         yield UNKNOWN
 
 
-def _disk_findings(disk: Disk, *, has_coins: bool) -> Iterator[ChannelFinding]:
+def _disk_findings(disk: Disk, low_fellows: list[str], *, has_coins: bool) -> Iterator[ChannelFinding]:
+    if low_fellows:
+        yield low_disks(", ".join(low_fellows), has_coins=has_coins)
     if not disk.is_low:
         return
     effect = "it only closes channels and claims coins" if disk.is_full else "no new payment can count on it"
@@ -216,6 +223,18 @@ class _Hearing:
             else self._fellow(links.get(key) or Link(key, "", LinkState.NONE))
             for key in membership.group.members
         )
+
+    def fellows_low_on_disk(self) -> list[str]:
+        """Return the names of the linked members that say they have little free disk."""
+        heard = self._channels.exchanges[self._member.membership.wallet_id].heard.items()
+        return [
+            self._node.roster.name_of(key) for key, it in heard if it.is_low_on_disk and self._is_linked(key)
+        ]
+
+    def low_on_disk(self) -> list[str]:
+        """Return the same with this member's name, if its own disk is low."""
+        own = [self._node.roster.name_of(self._node.me)] if self._member.membership.disk.is_low else []
+        return own + self.fellows_low_on_disk()
 
     def _own(self) -> MemberHeard:
         name, fault = self._node.roster.name_of(self._node.me), self._member.membership.fault()

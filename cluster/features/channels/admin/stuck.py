@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
 from cluster.errors import one_line
-from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING
-from cluster.features.channels.protocol.abilities import abilities_of
+from cluster.features.channels.admin.figures import spare_with_room
+from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING, low_disks
+from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from lightning.log.validator import RULES
+from policy.profile.wording import sats
 
 __all__ = ["with_abilities"]
 
@@ -37,9 +39,11 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     if any(finding.code in _ABOUT_MEMBERS for finding in health.findings):
         found = [finding for finding in found if finding.code not in _ABOUT_MEMBERS]
         recent = [finding for finding in recent if finding.code not in _ABOUT_MEMBERS]
+    found += _of_coins(live.values(), status.missing_sats)
     findings = dict.fromkeys((*health.findings, *found, *_of_machines(status, has_channels=bool(live))))
     return replace(
         health,
+        spare_for_updates=spare_with_room(health, status.low_on_disk),
         abilities=tuple(
             ChannelFigures(key, each.condition.value, each.sendable_msat, each.receivable_msat, each.stuck_s)
             for key, each in live.items()
@@ -49,11 +53,24 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     )
 
 
+def _of_coins(abilities: Collection[Ability], missing_sats: int) -> Iterator[ChannelFinding]:
+    """Yield a reminder if the coins limit receiving. A wallet that only pays needs no more."""
+    receivable_msat, inbound_msat = total_receivable_msat(abilities), sum(it.inbound_msat for it in abilities)
+    if receivable_msat < inbound_msat:
+        text = (
+            f"the channels can receive only {sats(receivable_msat // 1000)} of {sats(inbound_msat // 1000)}, "
+            "for lack of on-chain coins for a forced close"
+        )
+        coin = f"{sats(missing_sats)} more in one payment" if missing_sats else "another coin"
+        yield ChannelFinding(
+            "channel-exit-coins", INFO, text, f"send the channel wallet {coin}, and let it confirm"
+        )
+
+
 def _of_machines(status: Status, *, has_channels: bool) -> Iterator[ChannelFinding]:
     severity = WARNING if has_channels else INFO
     if names := one_line(", ".join(status.low_on_disk)):
-        text = f"little disk space is free on {names}, so payments may stop"
-        yield ChannelFinding("channel-disk-low", severity, text, "run `assent doctor` there, and free space")
+        yield low_disks(names, has_coins=has_channels)
     if not (names := one_line(", ".join(status.upgrade_awaits))):
         return
     if status.state.rules >= RULES:
@@ -75,6 +92,8 @@ def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
             yield ChannelFinding("channel-at-risk", CRITICAL, *words)
         elif hindrance.code is Limit.REORGANISED:
             yield ChannelFinding("channel-reorganised", WARNING, *words)
+        elif hindrance.code is Limit.TOO_FEW_COINS:
+            yield ChannelFinding("channel-exit-coins", INFO, hindrance.why, hindrance.do)
         elif ability.is_stuck and hindrance.code is ability.condition:
             yield ChannelFinding(_CODES[hindrance.code], WARNING, *words)
 

@@ -19,6 +19,8 @@ from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import HostedChannel, Status
 from lightning.log.book_life import Paces
+from lightning.log.capacity import is_small
+from lightning.log.queries import receivable_msat
 from lightning.values import Refusal
 
 FOLLOW_EVERY_MS = 1_000
@@ -89,8 +91,11 @@ class Accounts:
     def status(self) -> Status:
         """Return the status with the facts of each certified channel. This stores nothing."""
         status, uncovered = status_of(self._wallet, self._channels), uncovered_channels(self._wallet)
+        payable = sum(not is_small(receivable_msat(each)) for each in status.state.channels)
+        few_exits = self._wallet.members.lacking_exits(payable)
         listed = (
-            replace(each, facts=self._facts(each, each.channel in uncovered)) for each in status.channels
+            replace(each, facts=self._facts(each, each.channel in uncovered, few_exits))
+            for each in status.channels
         )
         return replace(status, channels=tuple(listed))
 
@@ -116,7 +121,9 @@ class Accounts:
                 self._ready[key] = inputs, known[key]
         return {key: known[key].receivable_msat for key in worth_hinting(known, msat)[:MAX_HINTS]}
 
-    def _facts(self, listed: HostedChannel, lacks_coins: bool) -> ChannelFacts | None:
+    def _facts(
+        self, listed: HostedChannel, lacks_coins: bool, few_exits: Refusal | None = None
+    ) -> ChannelFacts | None:
         workers = self._channels.get(listed.channel)
         if workers is None or workers.hosted.logged is None or not self._wallet.log.leads:
             return None
@@ -136,6 +143,7 @@ class Accounts:
             reorganised=self._reorganised(workers.hosted),
             silence=None if silence is None else shown(silence),
             no_room=None if no_room is None else shown(no_room),
+            few_exits=None if few_exits is None else shown(few_exits),
             is_peer_untried=not self._wallet.log.is_working and listed.channel not in self._away,
         )
         return replace(facts, lately=self._lately(workers.hosted, facts))

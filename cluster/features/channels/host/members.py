@@ -17,7 +17,7 @@ from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import MAX_HTLCS, Refusal
 from lightning.views import ChannelView
-from policy.judging.exit_coins import exit_rate, missing_coin_sats, receiving_cost_sats
+from policy.judging.exit_coins import EXITS_PER_COIN, exit_rate, missing_coin_sats, receiving_cost_sats
 from policy.profile.wording import sats
 
 ASLEEP_AFTER_MS = 15_000
@@ -119,7 +119,7 @@ class Members:
         return [member for member, report in self.reports().items() if report.is_low_on_disk]
 
     def lacking_room(self) -> Refusal | None:
-        """Return why no payment may start or be accepted, if fewer than w members have room to complete it."""
+        """Return why no payment may start or be accepted, if fewer than w members have the disk space to complete it."""
         low, w = self.low_on_disk(), self._group.w
         if not low or len(set(self.awake()).difference(low)) >= w:
             return None
@@ -138,7 +138,7 @@ class Members:
         reports, there = self.reports(), set(present)
         full = {i for i, report in reports.items() if report.trouble.startswith(DISK_FULL)} - there
         if full and len(there) + len(full) >= need and (refusal := self.lacking_room()):
-            return Refusal(Trouble.MEMBERS_ASLEEP, refusal.reason)
+            return refusal
         absent = [
             self.name(i) + (f" ({reports[i].trouble[:150]})" if i in reports and reports[i].trouble else "")
             for i in range(self._group.n)
@@ -210,6 +210,21 @@ class Members:
         """Return in how many channels t members say that the coins can claim HTLCs that expire together."""
         counts, t = sorted(report.exits_in_time for report in self.reports().values()), self._group.t
         return counts[-t] if len(counts) >= t else 0
+
+    def lacking_exits(self, channels: int) -> Refusal | None:
+        """Return why this many channels cannot be paid at once, if the coins have the sum but are too few."""
+        if not 0 < (most := self.exits_in_time()) < min(channels, self.channels_covered() or 0):
+            return None
+        return Refusal(
+            Trouble.NO_COINS,
+            f"only {most} of {channels} channels can be paid at the same moment, since the wallet's coins can close "
+            f"no more in time, so further payments wait and may fail; {self.exits_advice()}",
+        )
+
+    def exits_advice(self) -> str:
+        """Return what to send the wallet, so that it can close more channels before one deadline."""
+        coin_sats = EXITS_PER_COIN * receiving_cost_sats(MAX_HTLCS, self.exit_rate())
+        return f"each coin of {sats(coin_sats)} serves {EXITS_PER_COIN}, so send the channel wallet another"
 
     def exit_rate(self) -> int:
         """Return the fee rate for exits that satisfies w members, in sat per 1,000 vB, or else the default."""

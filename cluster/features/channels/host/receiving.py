@@ -28,8 +28,6 @@ from lightning.onion.receiving import Arrived, peel_add
 from lightning.terms import Htlc
 from lightning.values import MAX_HTLCS
 from lightning.wire import messages as wire
-from policy.judging.exit_coins import EXITS_PER_COIN, receiving_cost_sats
-from policy.profile.wording import sats
 
 PARTS_WAIT_MS = 60_000
 """How long the parts of a payment are held before they are failed (BOLT 4)."""
@@ -251,10 +249,9 @@ class Receiver:
         self._hold(parts)
         if isinstance(self._open[parts[0].key], Failure) and tip != self._warned_at_tip:
             self._warned_at_tip, context, wallet_id = tip, self._wallet.context, self._wallet.group.wallet_id
-            coin_sats = EXITS_PER_COIN * receiving_cost_sats(MAX_HTLCS, self._wallet.members.exit_rate())
             text = (
                 f"declined a payment, since the wallet's coins can close only {most} channels in time, and so many "
-                f"have unsettled payments; each coin of {sats(coin_sats)} serves {EXITS_PER_COIN}, so send it another"
+                f"have unsettled payments; {self._wallet.members.exits_advice()}"
             )
             name = context.desk.wallet(wallet_id).charter.name
             context.turn.notify(Notice(wallet_id, name, text, Trouble.NO_COINS.value))

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
+from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
 from lightning.log import capacity, fee_rates, queries
 from lightning.log.book_life import book_warning
@@ -53,6 +54,7 @@ class Limit(StrEnum):
     FROZEN = "frozen"
     DISK_LOW = "disk-low"
     HIGH_FEE = "high-fee"
+    TOO_FEW_COINS = "too-few-coins"
 
 
 class Hindrance(Struct, frozen=True):
@@ -136,8 +138,7 @@ def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
     main = _main_hindrance(condition, facts)
     hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts, tip))
     if condition is Condition.READY and facts.no_room is not None:
-        why, _, do = one_line(facts.no_room.reason).partition("; ")
-        return Ability(condition, (Hindrance(Limit.DISK_LOW, why, do), *hindrances))
+        return Ability(condition, (_told(Limit.DISK_LOW, facts.no_room), *hindrances))
     if condition is Condition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
     if main is None:
@@ -204,6 +205,9 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     """Return None if the channel is ready, or opens or closes as it should."""
     if condition is Condition.READY:
         return None
+    is_only_disk = facts.silence == facts.no_room and facts.cause in (None, facts.no_room)
+    if condition is Condition.MEMBERS_ASLEEP and facts.no_room is not None and is_only_disk:
+        return _told(Limit.DISK_LOW, facts.no_room)
     usual = Hindrance(condition, *_WORDS[condition])
     if facts.cause is None:
         is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
@@ -223,9 +227,10 @@ def _further_hindrances(
     is_away = not (facts.is_connected or facts.is_peer_untried)
     if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and is_away and may_force:
         yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
-    if condition is Condition.READY and facts.silence is not None:
-        why, _, do = one_line(facts.silence.reason).partition("; ")
-        yield Hindrance(Condition.MEMBERS_ASLEEP, why, do)
+    if condition is Condition.READY and facts.silence is not None and facts.silence != facts.no_room:
+        yield _told(Condition.MEMBERS_ASLEEP, facts.silence)
+    if condition is Condition.READY and facts.few_exits is not None:
+        yield _told(Limit.TOO_FEW_COINS, facts.few_exits)
     if condition is Condition.READY and fee_rates.is_high(channel):
         yield high_fee(channel)
     if facts.reorganised is not None:
@@ -235,6 +240,11 @@ def _further_hindrances(
     ):
         why, _, do = line.rpartition("; ")
         yield Hindrance(Limit.BOOK_LOW, why, do)
+
+
+def _told(code: Condition | Limit, refused: Refused) -> Hindrance:
+    why, _, do = one_line(refused.reason).partition("; ")
+    return Hindrance(code, why, do)
 
 
 def high_fee(channel: Channel) -> Hindrance:

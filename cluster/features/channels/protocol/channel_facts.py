@@ -36,7 +36,8 @@ class ChannelFacts(Value, frozen=True):
         stuck_s, stuck_blocks: for how long it has been opening, closing, or open and not ready.
         reorganised: the height at which the peer took the funding as confirmed, and its other height now, or 0.
         silence: whom to start, if members that count as awake do not answer.
-        no_room: on which members to free disk space, if too few have room.
+        no_room: on which members to free disk space, if too few have enough.
+        few_exits: which coin to send, if the coins serve fewer channels at one moment than can be paid.
         is_peer_untried: the peer was connected until the host hung up for lack of members.
         lately: for how many seconds and blocks an opening or a close has had a cause, or a peer that is back has
             not resumed the channel.
@@ -59,6 +60,7 @@ class ChannelFacts(Value, frozen=True):
     reorganised: tuple[U32, U32] | None = None
     silence: Refused | None = None
     no_room: Refused | None = None
+    few_exits: Refused | None = None
     is_peer_untried: bool = False
     lately: tuple[U32, U32] | None = None
     scid: Annotated[bytes, Meta(max_length=8)] = b""

@@ -52,6 +52,7 @@ class Heard(NamedTuple):
     height: int
     missed: int
     is_ready: bool
+    is_low_on_disk: bool = False
 
 
 @dataclass(slots=True)
@@ -177,7 +178,9 @@ class Exchange:
         if index is None:
             return
         now_ms, missed = turn.now.monotonic_ms, self._summaries.missed_by(summary)
-        self.heard[sender.identity] = Heard(now_ms, summary.height, missed, not summary.has_fault)
+        self.heard[sender.identity] = Heard(
+            now_ms, summary.height, missed, not summary.has_fault, summary.is_low_on_disk
+        )
         self._leader.hear(index, summary, now_ms)
         member.claiming.keep_preimages(summary.preimages, turn)
         for secret in summary.secrets:

@@ -17,6 +17,7 @@ from cluster.features.channels.signer.revocations import outdating
 from cluster.features.channels.signer.shown_entries import Shown, acked_by, with_own
 from cluster.protocol.machine.turn import Turn
 from lightning.bolt3.tx import Tx
+from lightning.log.state import ISOLATION_RULES
 from lightning.publishing import unconfirmed
 from lightning.values import MAX_CHANNELS, Value
 
@@ -43,6 +44,7 @@ class Summaries:
         """The certified heights at the last two steps."""
         self._step_at_ms = 0
         self._has_late_entry = False
+        self._was_ready = True
         self._needs = Summary(0)
 
     def follow(self, now_ms: int) -> None:
@@ -59,11 +61,12 @@ class Summaries:
         self._waits.look(
             (*exits, *report.exiting, *map(output_of, report.claims), *invoices, *pending), now_ms
         )
-        late, before = self._waits.late, (self._needs, self._has_late_entry)
+        late, before = self._waits.late, (self._needs, self._has_late_entry, self._was_ready)
         openings = member.preimages.pass_on(invoices, late, turn)
         exiting = tuple(key for key in report.exiting if key in late)
         outlook = member.claiming.look()
         self._has_late_entry = height in late
+        self._was_ready = self._membership.is_ready
         self._needs = Summary(
             0,
             exits=tuple(key for key in exits if key in late),
@@ -75,8 +78,9 @@ class Summaries:
                 list(member.claiming.preimages.lacking_in_log()), MAX_PREIMAGES, now_ms // TURN_MS
             ),
             openings=in_turn(openings, MAX_OPENINGS, now_ms // TURN_MS),
+            is_low_on_disk=report.is_low_on_disk and self._membership.state.rules >= ISOLATION_RULES,
         )
-        return (self._needs, self._has_late_entry) != before
+        return (self._needs, self._has_late_entry, self._was_ready) != before
 
     def caught_up(self) -> None:
         """Note that a fellow has brought the certified state, so that the others get it without delay."""
