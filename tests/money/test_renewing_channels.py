@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 from msgspec.structs import replace
+from worlds.bolt_peer import BoltPeer
 from worlds.channel_client import Purse, lay_down
 from worlds.channel_savings import Saver, Unopened
 from worlds.channels import ADDRESS, SATS
@@ -24,6 +25,7 @@ from cluster.features.channels.protocol.books import ReserveBook
 from cluster.features.channels.protocol.requests import OpenChannel
 from lightning.dealing import Book, deal
 from lightning.log.tags import Tag
+from lightning.wire import messages as wire
 
 pytestmark = pytest.mark.slow
 
@@ -50,6 +52,9 @@ class Renewer(Saver):
     def peer_opens(self, sats=SATS):
         self.cluster.peer.open(sats, 0)
         self.cluster.wait(lambda: self.cluster.blocks.mempool)
+
+    def listed(self):
+        return self.printed("channel", "list", *PASS)
 
     def phases(self):
         return [each.phase.value for each in self.cluster.status().channels]
@@ -94,6 +99,8 @@ def test_the_old_channel_closes_once_its_successor_works_and_its_payments_have_e
     )
     assert ours.renew("0.012btc", fails=UsageError.exit_code)["code"] == "conflicting-options"
     assert ours.renew(fails=WAITS)["successor"] == successor and ours.phases() == ["open", "pending"]
+    assert "--again" not in ours.said
+    assert "book of 9 bits" in ours.renew("--bits", "10", fails=UsageError.exit_code)["text"]
     ours.confirm()
     ours.renew(fails=WAITS)
     assert not cluster.blocks.mempool
@@ -103,7 +110,10 @@ def test_the_old_channel_closes_once_its_successor_works_and_its_payments_have_e
     ours.mine()
     cluster.run(ms=2_000)
     assert "is closed, and its successor" in ours.printed("channel", *ours.words("--again"), *PASS)
-    assert ours.phases() == ["closed", "open"]
+    assert "once the channel is open" not in ours.said and "assent backup show" in ours.said
+    text = ours.renew("0.05btc", fails=UsageError.exit_code)["text"]
+    assert f"channel {ours.old[:12]} already" in text and f"renew {successor[:12]}" in text
+    assert ours.phases() == ["closed", "open"] and "replace" not in ours.listed()
 
 
 def test_an_interruption_at_each_step_leads_to_one_book_and_one_successor(ours, monkeypatch):
@@ -148,7 +158,15 @@ def test_neither_a_host_that_hides_the_successor_nor_another_client_gets_a_secon
 
 def test_a_late_approval_goes_on_and_a_cancelled_successor_is_replaced(ours):
     first = ours.renew("0.03btc", fails=WAITS)["successor"]
+    listed = ours.listed()
+    assert f"replaced by {first[:12]}" in listed and f"replaces {ours.old[:12]}" in listed
+    assert "funding is not sent yet" in listed and "book: 9 bits, for about 127 more payments" in listed
+    assert f"to renew {ours.old[:12]}" in str(
+        ours("payments", first[:12], "--wallet", ours.cluster.wallet.charter.name)
+    )
+    assert ours.renew("--cancel", fails=UsageError.exit_code)["code"] == "channel-pending"
     ours.channel("close", first, "--wait", "0s")
+    assert "lncli abandonchannel" in ours.said
     second = ours.renew("0.025btc", fails=WAITS)["successor"]
     assert len(ours.sent) == 1
     ours.approve()
@@ -167,14 +185,18 @@ def test_a_successor_that_fails_or_closes_leaves_the_old_channel_open(ours):
     assert ours.renew(fails=Refused.exit_code)["code"] == "channel-ended"
     for _ in range(2):
         ours.renew("--again", fails=WAITS)
-    assert ours.phases() == ["open", "failed", "closing", "pending"]
+    assert ours.phases() == ["open", "closing", "pending"]
 
 
 def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch):
     monkeypatch.delattr(books, "deal_into")
     assert "--from WALLET" in ours.renew("0.05btc", fails=ChainError.exit_code)["text"]
     assert "reserve of 340_436sat" in ours.renew("4590000sat", fails=Refused.exit_code)["text"]
-    assert "book_bits: 21" in ours.renew("--payments-a-day", "10000", fails=Refused.exit_code)["text"]
+    assert (
+        "book_bits: 21"
+        in ours.renew("0.05btc", "--payments-a-day", "10,000", fails=Refused.exit_code)["text"]
+    )
+    assert "ID and then" in ours.channel("renew", "0.02", "BTC", fails=UsageError.exit_code)["error"]["text"]
     with monkeypatch.context() as patch:
         patch.setattr("policy.judging.channels.total_cap", lambda *_: 1_500_000)
         assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
@@ -184,6 +206,7 @@ def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch
 def test_a_wallet_with_one_coin_is_told_the_small_one_that_the_old_channel_needs_meanwhile(empty):
     empty.open()
     empty.old = empty.confirm()
+    assert "larger channel" in empty.renew("500sat", fails=Refused.exit_code)["text"]
     [sats] = re.findall(r"separate coin of (\w+)sat", empty.renew(fails=Refused.exit_code)["text"])
     empty.earn(empty.cluster.wallet, int(sats))
     assert empty.renew(fails=WAITS)["successor"]
@@ -223,11 +246,13 @@ def test_the_peer_funds_the_successor_of_its_channel_and_older_invoices_are_wait
     assert "cannot be paid yet" in theirs.renew("1_500_000sat", fails=WAITS)["text"]
     send_terms(theirs.cluster)
     theirs("invoice", "create", "6000sat")
-    assert early["payment_hash"][:12] in theirs.renew("--wait", "4s", fails=WAITS)["text"]
+    text = theirs.renew("--wait", "4s", fails=WAITS)["text"]
+    assert f"1 open invoice ({early['payment_hash'][:12]})" in text and "assent invoice cancel" in text
     side = theirs.cluster.peer.sides[-2]
     side.pay(early["invoice"], theirs.cluster.blocks.tip + 147)
     theirs.cluster.wait(lambda: side.is_quiet)
     assert theirs.renew()["new"]["id"] == successor and not theirs.sent
+    assert "only through other channels" in theirs.said
 
 
 def test_the_invoices_of_another_client_are_waited_for_until_they_expire(theirs, monkeypatch):
@@ -280,3 +305,77 @@ def test_nothing_happens_unless_the_user_confirms(ours, monkeypatch):
     assert ours.phases() == ["open"] and not ours.cluster.status().books
     ours.printed("channel", *ours.words("--yes"), fails=WAITS)
     assert ours.phases() == ["open", "pending"]
+
+
+def test_a_closed_channel_gets_a_successor_only_on_request(ours):
+    ours.channel("close", ours.old, "--fee", "2sat/vB", "--wait", "0s")
+    ours.mine()
+    ours.cluster.run(ms=2_000)
+    assert "is closed" in ours.renew(fails=Refused.exit_code)["text"] and ours.phases() == ["closed"]
+    ours.renew("--again", fails=WAITS)
+    assert "no longer open" in ours.said and "returns to the wallet" not in ours.said
+
+
+def refuse(peer, offer):
+    peer.outbox.append(wire.Error(offer.channel_id, b"Number of pending channels exceed maximum"))
+
+
+def test_a_peers_refusal_uses_no_book_of_a_renewal_or_of_a_retry(ours, monkeypatch):
+    monkeypatch.setattr(BoltPeer, "_on_OpenChannel", refuse)
+    assert "lncli abandonchannel" in ours.renew(fails=PeerError.exit_code)["text"]
+    assert ours.phases() == ["open"] and "dealing" not in ours.said
+    for _ in range(2):
+        ours.open(sats=500_000, fails=PeerError.exit_code)
+    assert ours.phases() == ["open", "failed"]
+
+
+def test_a_large_book_is_kept_if_the_peer_starts_to_refuse_while_it_is_dealt(empty, monkeypatch):
+    def deal_slowly(*given, deal_into=books.deal_into):
+        deal_into(*given)
+        monkeypatch.setattr(BoltPeer, "_on_OpenChannel", refuse)
+
+    monkeypatch.setattr(books, "deal_into", deal_slowly)
+    monkeypatch.setattr(books, "DEFAULT_BITS", 9, raising=False)
+    for _ in range(2):
+        empty.open("--bits", "10", fails=PeerError.exit_code)
+    assert not empty.phases() and sorted(book.bits for book in empty.cluster.status().books) == [9, 10]
+
+
+def test_a_renewal_leaves_the_book_of_another_peer(ours):
+    ours.cluster.upload(1)
+    [kept] = ours.cluster.status().books
+    ours.cluster.ask(ReserveBook(kept.id, b"\2" * 33))
+    ours.renew(fails=WAITS)
+    assert ours.cluster.status().books == (kept,)
+
+
+@pytest.mark.parametrize("funder", ["us", "peer"])
+def test_a_renewal_keeps_its_amount_funder_and_book_until_it_is_cancelled(ours, monkeypatch, funder):
+    def stop(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(books, "deal_into", stop)
+    monkeypatch.setattr(books, "cores", lambda: 1, raising=False)
+    ours.renew("0.015btc", "--funder", funder, "--payments-a-day", "1000", fails=130)
+    ours.renew("5btc", fails=Refused.exit_code)
+    assert "about 494" not in ours.said
+    ours.renew(fails=130)
+    assert "successor of 1_500_000sat" in ours.said and ("you fund a" in ours.said) == (funder == "us")
+    assert "18 bits" in ours.said and "about 4 minutes" in ours.said
+    assert "no successor yet" in ours.listed()
+    ours.renew("--cancel")
+    assert "renew" not in ours.listed()
+    ours.renew(fails=130)
+    assert "you fund a successor of 1_000_000sat" in ours.said and "9 bits" in ours.said
+
+
+def test_the_figures_count_an_open_successor_once(theirs):
+    theirs("invoice", "create", "5000sat")
+    theirs.renew("0.02btc", fails=WAITS)
+    theirs.peer_opens(1_500_000)
+    successor, listing = theirs.confirm(), theirs.channel("list")
+    now, then = (each["receivable_msat"] // 1000 for each in (listing, listing["channels"][-1]))
+    for _ in range(2):
+        theirs.renew("0.015btc", fails=WAITS)
+        assert f"about {then:_}sat; now it can receive {now:_}sat" in theirs.said
+    assert f"replaced by {successor[:12]}" in theirs.listed()

@@ -17,30 +17,30 @@ class BookCopies:
     """The files `books/WALLET/BOOK.book` in a client's data directory."""
 
     def __init__(self, datadir: DataDir, wallet_id: bytes) -> None:
-        self._directory = datadir.books_dir / wallet_id.hex()[:16]
+        self.directory = datadir.books_dir / wallet_id.hex()[:16]
 
     def path(self, book_id: bytes) -> Path:
         """Return where the copy of a book is, if there is one."""
-        return self._directory / f"{book_id.hex()}.book"
+        return self.directory / f"{book_id.hex()}.book"
 
     def ids(self) -> list[bytes]:
         """Return the ids of the copies."""
-        return [bytes.fromhex(path.stem) for path in sorted(self._directory.glob("[0-9a-f]" * 64 + ".book"))]
+        return [bytes.fromhex(path.stem) for path in sorted(self.directory.glob("[0-9a-f]" * 64 + ".book"))]
 
     def made_directory(self) -> Path:
         """Return the folder of the copies. Raise StateError if it cannot be made."""
         try:
-            for directory in (self._directory.parent, self._directory):
+            for directory in (self.directory.parent, self.directory):
                 directory.mkdir(mode=0o700, exist_ok=True)
         except OSError as error:
-            raise StateError(f"{self._directory}: {error.strerror}", code="write-failed") from None
-        return self._directory
+            raise StateError(f"{self.directory}: {error.strerror}", code="write-failed") from None
+        return self.directory
 
     def keep(self, book: BookFile) -> None:
         """Store a copy of a book, unless it is that copy. Raise StateError if that fails."""
         if book.path != self.path(book.header.id):
             check_disk(self.made_directory(), book.header.bits)
-            with unfinished_book(self._directory, book.header.bits) as file:
+            with unfinished_book(self.directory, book.header.bits) as file:
                 file.writelines(book.pieces())
                 finish(file, self.path(book.header.id))
 

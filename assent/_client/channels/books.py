@@ -12,8 +12,8 @@ from typing import IO
 
 from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.dealing.files import BookFile, check_disk, finish, opened_book, unfinished_book
-from assent._client.channels.dealing.sizes import BookSize, file_bytes, megabytes
-from assent._client.channels.dealing.streaming import deal_into
+from assent._client.channels.dealing.sizes import BookSize, dealing_s, file_bytes, megabytes
+from assent._client.channels.dealing.streaming import cores, deal_into
 from assent._client.channels.events import BookProgressed
 from assent._client.channels.host_link import HostLink, older_coordinator, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
@@ -36,7 +36,7 @@ from cluster.protocol.messages.codec import Identity
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
-from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS, BookHeader
+from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS, OLD_MAX_BITS, BookHeader
 from lightning.book_index import locks_size
 from lightning.dealing import MAX_HEAD_SIZE, read_header
 from lightning.log.state import ISOLATION_RULES
@@ -50,6 +50,7 @@ __all__ = [
     "deal_and_upload",
     "deal_book",
     "ensure_book",
+    "is_book_large",
     "needs_book",
     "parse_dealing_key",
     "reserve_book",
@@ -80,10 +81,14 @@ class BookPlanned(Event, frozen=True):
 
     bits: int
     life: str
+    takes_s: int
 
     def describe(self) -> str:
         """Return what it takes, and how long it lasts."""
-        return f"dealing a book of {self.bits} bits ({megabytes(file_bytes(self.bits))}), for {self.life}"
+        takes = f"; that takes about {round(self.takes_s / 60):,} minutes" if self.takes_s >= 90 else ""
+        return (
+            f"dealing a book of {self.bits} bits ({megabytes(file_bytes(self.bits))}), for {self.life}{takes}"
+        )
 
 
 def needs_book(
@@ -100,16 +105,25 @@ def needs_book(
         if bits > MIN_BITS and size.bits:
             error.args = (f"{error}; the book needs `--bits {bits}`",)
         elif kept := _accepted_books(link, status):
-            error.args = (f"{error}; to use the large book that the host has, add `--bits {kept[0].bits}`",)
+            error.args = (f"{error}; to use the book that the host keeps, add `--bits {kept[0].bits}`",)
         raise
     check_room(status, 1)
     return True
+
+
+def is_book_large(link: HostLink, status: Status, size: BookSize, taker: Taker) -> bool:
+    """Return True if this channel would use up a book above the usual size."""
+    return ((_ready_book(link, status, size, taker) or size).bits or 0) > DEFAULT_BITS
 
 
 def _ready_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -> BookHeader | None:
     """Return the book for a channel. One that is not meant for it serves only if its exact size is asked for."""
     reserved = {each.book: each.peer for each in status.reserved_books}
     for book in taker.in_order(_accepted_books(link, status), reserved):
+        if reserved.get(book.id) not in {None, taker.peer} and not (
+            size.takes_reserved and book.bits == size.bits
+        ):
+            continue
         if book.bits == size.bits or (book.bits > (size.bits or 0) and taker.may_take(book, reserved)):
             return book
     return None
@@ -249,7 +263,7 @@ def deal_book(
 ) -> BookHeader:
     """Deal a book for the wallet with this key into an empty file. The secrets are wiped."""
     bits = size.under(MAX_BITS)
-    progress(BookPlanned(bits, size.life(bits)))
+    progress(BookPlanned(bits, size.life(bits), dealing_s(bits, cores())))
     deal_into(file, network, key, bits, dealer, _reporter("dealing", progress))
     file.seek(0)
     return read_header(file.read(MAX_HEAD_SIZE), network, key)

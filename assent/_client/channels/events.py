@@ -20,6 +20,7 @@ __all__ = [
     "CoordinatorUnchecked",
     "OpeningPlanned",
     "OpeningResumed",
+    "abandon_command",
     "blocks_words",
 ]
 
@@ -43,6 +44,11 @@ def blocks_words(blocks: int) -> str:
     count = round(blocks / (_BLOCKS_PER_DAY if is_days else _BLOCKS_PER_HOUR))
     time = f"about {count} {'days' if is_days else 'hours'}" if count > 1 else "about an hour or less"
     return f"{blocks:,} blocks ({time})"
+
+
+def abandon_command(channel: Channel) -> str:
+    """Return the command with which an lnd peer forgets a channel that was signed and never funded."""
+    return f"`lncli abandonchannel --i_know_what_i_am_doing {channel.funding_txid} {channel.funding_vout}`"
 
 
 class CoordinatorUnchecked(Event, frozen=True):
@@ -144,8 +150,15 @@ class CancellingPlanned(Event, frozen=True):
     channel: Channel
 
     def describe(self) -> str:
-        """Return that no coins move."""
-        return f"cancel channel {short_id(self.channel)} with {self.channel.peer}, which is not funded; no coins move"
+        """Return that no coins move, and what the peer may do."""
+        channel = self.channel
+        text = f"cancel channel {short_id(channel)} with {channel.peer}, which is not funded; no coins move"
+        if not (channel.we_fund and channel.has_exit):
+            return text
+        return (
+            f"{text}\n  warning: by default, an lnd peer then accepts no other channel from you for 2,016 blocks, "
+            f"unless its owner runs {abandon_command(channel)}"
+        )
 
 
 class ClosingPlanned(Event, frozen=True):

@@ -97,7 +97,7 @@ def withdraw(wallet: SyncedWallet, payment_id: bytes) -> bool:
 class Funding:
     """The payments of one wallet for channels of `amount_sats` with `peer`. `again` asks for a second such channel.
 
-    With `only_id`, it is the one payment with that id.
+    With `only_id`, it is the one payment with that id. `renews` names the channel that it replaces.
     """
 
     wallet: SyncedWallet
@@ -105,12 +105,13 @@ class Funding:
     amount_sats: int
     again: bool = False
     only_id: bytes = b""
+    renews: str = ""
 
     @property
     def order(self) -> Order:
         """The order, without the output that the peer's key decides."""
         reference = self.peer + self.amount_sats.to_bytes(8)
-        note = f"funds a channel with {self.peer.hex()}"
+        note = f"funds a channel with {self.peer.hex()}" + (self.renews and f", to renew {self.renews}")
         return Order(PaymentKind.PAY, (), Fee(), reference, again=self.again, note=note)
 
     def channel_id(self, payment_id: bytes) -> bytes:

@@ -12,6 +12,7 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.channels.dealing.sizes import payments_in
 from assent._client.channels.offers import Offers, offers_of
 from assent._client.channels.results import (
     Channel,
@@ -34,6 +35,7 @@ from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
 from lightning.htlc_deadlines import htlcs_in_flight
 from lightning.log.certificates import check_certified
+from lightning.log.closing_duty import locks_left
 from lightning.log.state import Channel as CertifiedChannel
 from lightning.log.state import Stage
 from lightning.values import Refusal, decode
@@ -250,11 +252,19 @@ def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> 
 
 def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> Channel:
     proposal, terms = channel.proposal, channel.terms
-    info = replace(info, peer=proposal.peer.hex(), sats=proposal.sats, we_fund=proposal.we_fund)
+    info = replace(
+        info,
+        peer=proposal.peer.hex(),
+        sats=proposal.sats,
+        we_fund=proposal.we_fund,
+        book_bits=proposal.book.bits,
+    )
     # The host alone must make a channel look neither funded nor unfunded.
     is_denied = channel.stage is Stage.FUNDED and claimed not in ENDING
     if claimed is Phase.OPEN or is_denied:
         info = replace(info, phase=ChannelPhase(_PHASES[channel.stage]))
+    if info.phase is ChannelPhase.OPEN:
+        info = replace(info, payments_left=payments_in(locks_left(channel)))
     if terms is not None:
         txid, delay = terms.txid[::-1].hex(), terms.theirs.limits.delay
         info = replace(info, funding_txid=txid, funding_vout=terms.vout, exit_delay_blocks=delay)

@@ -57,7 +57,9 @@ def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
         Misbehaviour: the host presented another channel, or one without an exit.
     """
     wallet = command.wallet
-    funding = Funding(wallet, opening.peer.node_id, opening.amount_sats, opening.again, opening.payment_id)
+    funding = Funding(
+        wallet, opening.peer.node_id, opening.amount_sats, opening.again, opening.payment_id, opening.renews
+    )
     command.sync()
     wallet.online()
     lock = funding.order.fingerprint[:16]
@@ -148,7 +150,9 @@ class _Opener:
             if has_failed and withdraw(self.command.wallet, payment.id):
                 continue
             if not (state.confirmations(payment) and _has_ended(status, channel_id)):
-                self.command.wallet.progress(OpeningResumed(payment.short_id, was_broadcast(state, payment)))
+                is_sent = was_broadcast(state, payment)
+                if not (is_sent and self.opening.renews):
+                    self.command.wallet.progress(OpeningResumed(payment.short_id, is_sent))
                 return payment.id
         return None
 

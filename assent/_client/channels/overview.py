@@ -50,7 +50,9 @@ def stored_channel_wallets(datadir: DataDir) -> dict[str, bytes]:
 
 def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> ChannelWallet:
     """Ask the host of the channel wallet `name`. Raise PeerError if it does not answer, and Misbehaviour if it lies."""
+    from assent._client.channels.book_copies import BookCopies
     from assent._client.channels.host_link import HostLink
+    from assent._client.channels.renewal.plans import with_renewals
 
     with opened(datadir, "client") as party:
         if party.is_viewer:
@@ -60,7 +62,10 @@ def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> C
         party.leave()
         with client.line() as connection:
             link = HostLink(connection, wallet, _ANSWER_S)
-            listed = link.listing(link.demand())
+            status = link.demand()
+            listed = with_renewals(
+                link.listing(status), status, BookCopies(datadir, wallet.wallet_id).directory
+            )
     return convert({**to_builtins(listed), "trusted": TRUSTED}, ChannelWallet)
 
 

@@ -12,7 +12,15 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
-from assent._client.channels.books import ANY_BOOK, check_can_deal, ensure_book, needs_book, reserve_book
+from assent._client.channels.books import (
+    ANY_BOOK,
+    allowed_bits,
+    check_can_deal,
+    ensure_book,
+    is_book_large,
+    needs_book,
+    reserve_book,
+)
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import OpeningPlanned
 from assent._client.channels.following import LEAST_STEP_S, step_s
@@ -30,7 +38,7 @@ from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, Phase, Request, Status, TryChannel
 from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN
 from policy.profile.wording import rate, sats
@@ -59,10 +67,18 @@ _NEXT_STEPS: dict[str, str] = {
 }
 """What helps, for the refusals that do not say it themselves."""
 
+_TOO_MANY_PENDING = "pending channels exceed maximum"
+_PENDING_ADVICE = (
+    "let your other channel with it confirm; lnd counts a cancelled one for 2,016 blocks, unless its owner finds it in "
+    "`lncli pendingchannels` and runs `lncli abandonchannel`"
+)
+
 
 def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
     """Return the error for a failed trial or opening, with a next step."""
-    if refused.tag in _NEXT_STEPS and "; " not in refused.reason:
+    if refused.tag == "peer-error" and _TOO_MANY_PENDING in refused.reason:
+        refused = replace(refused, reason=f"{refused.reason}; {_PENDING_ADVICE}")
+    elif refused.tag in _NEXT_STEPS and "; " not in refused.reason:
         refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
     return refusal_error(refused, lead)
 
@@ -75,9 +91,11 @@ class Opening:
         again: open a second one with the same peer and amount.
         savings: where missing coins may come from.
         move_wait_s: how long a move may take, or None if it counts against the command's waiting time.
-        tries_peer: the peer gets a trial offer before coins are moved.
+        tries_peer: the peer may get a trial offer.
         confirms_last: the user confirms after the trial. A script at a terminal expects only the passphrase's prompt.
         payment_id: the id that its funding must have, if any.
+        renews: the short id of the channel that it replaces, if any.
+        on_start: is called after the checks, before coins move or a book is dealt.
     """
 
     peer: Peer
@@ -90,6 +108,8 @@ class Opening:
     tries_peer: bool = True
     confirms_last: bool = False
     payment_id: bytes = b""
+    renews: str = ""
+    on_start: Callable[[], None] | None = None
 
 
 class TrialStarted(Event, frozen=True):
@@ -166,10 +186,12 @@ class Preparation:
             may_move = opening.savings and reserve.lacks_sats(*self._funding.leaves(preview[0]))
             if not (may_move or opening.confirms_last):
                 self._show(*preview)
-        elif isinstance(shortage, ChainError) and opening.savings is None:
+        elif isinstance(shortage, ChainError) and opening.savings is None and not opening.renews:
             last = Moves(self._command, None).last
             if last is None or last.is_final or last.payment.stop:
-                raise self._too_few(shortage, self._status_if_any())
+                if (status := self._status_if_any()) and status.book_bits:
+                    allowed_bits(status, opening.book)
+                raise self._too_few(shortage, status)
 
     def advance(self, link: HostLink, status: Status, *, is_asked: bool) -> Callable[[], None] | None:
         """Return None once all is ready, or else a move to wait for first. `is_asked` if the host has the channel."""
@@ -190,9 +212,10 @@ class Preparation:
                     return partial(self._after, self._moves.finish_last)
             move = self._plan_move(reserve)
         start = None if move is None else self._offer(move, reserve)
-        if not is_asked and status.exit_rate and (start or not shortage):
-            self._try(link, None if start or preview is None else preview[0], deals=deals)
+        if not is_asked and status.exit_rate and (start or not shortage or self._opening.renews):
+            self._try(link, status, None if start or preview is None else preview[0], deals=deals)
         if start is not None:
+            self._note_start()
             return partial(self._after, start)
         if preview is None:
             assert shortage is not None
@@ -201,15 +224,33 @@ class Preparation:
             self._wallet.progress(ReserveShort(lacks_sats, self._name))
         if preview[0] is not self.shown:
             self._show(*preview)
-        if deals:
-            started = time.monotonic()
-            ensure_book(self._command.unlock(), link, status, self._opening.book, self._taker)
-            self._command.extend_wait(time.monotonic() - started)
-        elif not is_asked:
-            reserve_book(link, status, self._opening.book, self._taker)
+        if not is_asked:
+            self._note_start()
+            self._provide_book(link, status, deals=deals)
         return None
 
+    def _note_start(self) -> None:
+        if self._opening.on_start is not None:
+            self._opening.on_start()
+
     # The members, the peer and the book.
+
+    def _provide_book(self, link: HostLink, status: Status, *, deals: bool) -> None:
+        size, started = self._opening.book, time.monotonic()
+        if not deals:
+            reserve_book(link, status, size, self._taker)
+            return
+        status = ensure_book(self._command.unlock(), link, status, size, self._taker)
+        self._command.extend_wait(time.monotonic() - started)
+        if status.exit_rate and is_book_large(link, status, size, self._taker):
+            self._try(link, status, self.shown, deals=False)  # the first trial may be hours old
+
+    def _risks_book(self, link: HostLink, status: Status) -> bool:
+        """Return True for a renewal, for a large book, and if the last opening with this peer failed."""
+        opening = self._opening
+        phases = [it.phase for it in status.channels if it.peer == opening.peer.node_id and it.we_fund]
+        has_failed = phases[-1:] == [Phase.FAILED]
+        return bool(opening.renews) or has_failed or is_book_large(link, status, opening.book, self._taker)
 
     def _check_wallet(self, link: HostLink, status: Status) -> bool:
         """Raise Refused if the status rules a channel out. Return True if this device must deal the book."""
@@ -225,17 +266,17 @@ class Preparation:
             check_can_deal(client, link, status, size)
         return deals
 
-    def _try(self, link: HostLink, draft: Draft | None, *, deals: bool) -> None:
+    def _try(self, link: HostLink, status: Status, draft: Draft | None, *, deals: bool) -> None:
         """Raise what the opening would fail with, and wait until the members see the inputs of `draft`.
 
-        Without one, coins are about to move. Only then is the peer asked, since it may accept only one offer.
+        Without one, coins are missing. The peer is asked only then or if `_risks_book`: it may accept only one offer.
         """
         opening, request_id, slow_at = self._opening, os.urandom(32), time.monotonic() + LEAST_STEP_S
         deadline = time.monotonic() + step_s(_TRIAL_S, self._command.wait_s, self._command.deadline)
         inputs = () if draft is None else draft.coins
         height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
-        offers = opening.tries_peer and draft is None
-        request = Request(TryChannel(*opening.peer, opening.amount_sats, deals, offers, height))
+        offers = opening.tries_peer and (draft is None or self._risks_book(link, status))
+        trial = TryChannel(*opening.peer, opening.amount_sats, deals, offers, height)
         moved = (
             "no coins moved"
             if self._moves is None or draft is None
@@ -243,11 +284,13 @@ class Preparation:
         )
         lead = f"no channel was opened, no book was used, and {moved}"
         self._wallet.progress(TrialStarted())
-        while (refused := link.ask(request, request_id, _TRIAL_LIFE_MS).refused) is not None:
+        while (refused := link.ask(Request(trial), request_id, _TRIAL_LIFE_MS).refused) is not None:
             is_late = time.monotonic() >= deadline
             if refused.tag == NOT_READY and inputs:
                 if self._moves is None or is_late:
-                    return  # members that lag may approve all the same, and their refusal uses no book
+                    if not offers:
+                        return  # members that lag may approve all the same, and their refusal uses no book
+                    trial, inputs = replace(trial, height=0), ()
                 request_id = os.urandom(32)
             elif refused.tag != TRIAL_RUNS:
                 raise opening_error(refused, lead)

@@ -82,6 +82,8 @@ class Channel(Struct, frozen=True, kw_only=True):
         sendable_msat, receivable_msat: the largest payment now, which is 0 unless the channel is ready.
         min_send_msat, min_receive_msat: the smallest payment that both sides' terms allow.
         warnings: all that hinders the channel, and what helps.
+        book_bits, payments_left: the size of its book, and about how many more payments that lasts for.
+        renewal: its part in a renewal that this client has not finished, or "".
     """
 
     id: str
@@ -114,6 +116,9 @@ class Channel(Struct, frozen=True, kw_only=True):
     min_receive_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
     htlcs: tuple[ChannelHtlc, ...] = ()
+    book_bits: int | None = None
+    payments_left: int | None = None
+    renewal: str = ""
 
 
 class ChannelMember(Struct, frozen=True):

@@ -5,19 +5,25 @@ from __future__ import annotations
 from contextlib import suppress
 
 from msgspec import msgpack
+from msgspec.structs import replace
 
 from assent._client.channels.accounts import store_accounts
+from assent._client.channels.book_copies import BookCopies
+from assent._client.channels.funding import funding_of
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.results import catch_up
+from assent._client.channels.renewal.plans import with_renewals
+from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
+from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.waiting import has_service
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.state import KnownWallet, open_wallet
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from cluster.errors import ClusterError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -46,7 +52,19 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
         if not has_service(wallet):  # or the books could not explain what invoices have brought
             with suppress(ClusterError):
                 refresh_invoices(client, wallet)
-    return listed
+        listed = replace(listed, channels=tuple(_with_funding(wallet, info) for info in listed.channels))
+    return with_renewals(listed, status, BookCopies(client.party.datadir, known.wallet.wallet_id).directory)
+
+
+def _with_funding(wallet: SyncedWallet, info: Channel) -> Channel:
+    """Say so if a pending channel waits for this client's payment, and not for blocks."""
+    if info.phase is not ChannelPhase.PENDING or info.confirmations or info.trouble:
+        return info
+    if (found := funding_of(wallet, bytes.fromhex(info.id))) is None or was_broadcast(*found):
+        return info
+    command = f"assent payments {short_id(info)} --wallet {wallet.known.wallet.charter.name}"
+    trouble = f"its funding is not sent yet; `{command}` shows what that waits for"
+    return replace(info, trouble=trouble, trouble_code="channel-waiting")
 
 
 def list_through_service(datadir: DataDir, name: str, timeout_s: float = 30.0) -> ChannelList | None:

@@ -47,7 +47,7 @@ _source_option = click.option(
 _trial_option = click.option(
     "--no-trial",
     is_flag=True,
-    help="Make no trial offer before a move, for a peer that accepts only one offer.",
+    help="Make no trial offer, for a peer that accepts only one. Its refusal then uses up the book.",
 )
 _wait_option = click.option(
     "--wait",
@@ -128,7 +128,6 @@ def funding(
         except KeyboardInterrupt:
             call.output.interruption_advice = _after_interruption(command, savings)
             raise
-    call.output.talk(backup_advice(known.wallet.charter.name))
 
 
 def _after_interruption(command: PaymentCommand, savings: Savings | None) -> str:

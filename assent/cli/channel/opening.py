@@ -8,10 +8,12 @@ import click
 
 from assent._client.channels.opening import open_channel
 from assent._client.channels.peers import parse_peer
+from assent._client.channels.results import ChannelPhase
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import FundingOptions, funding, funding_options
 from assent.cli.channel.options import (
     LIMITS,
+    backup_advice,
 )
 from assent.cli.channel.views import print_channel
 from assent.cli.money.paying import unpaid_on_usage_error
@@ -47,4 +49,7 @@ def open_command(
     with unpaid_on_usage_error():
         target, sats = parse_peer(peer), amount_sats(" ".join(amount), "AMOUNT")
     with funding(call, options) as (command, opening):
-        print_channel(call.output, open_channel(command, replace(opening(target, sats), again=again)))
+        channel = open_channel(command, replace(opening(target, sats), again=again))
+        print_channel(call.output, channel)
+    wallet = command.wallet.known.wallet.charter.name
+    call.output.talk(backup_advice(wallet, is_open=channel.phase is ChannelPhase.OPEN))

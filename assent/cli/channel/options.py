@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 import click
 
@@ -40,12 +42,22 @@ wallet_option = click.option(
 
 id_argument = click.argument("prefix", metavar="ID")
 
+
+class _GroupedRange(click.IntRange):
+    """Also reads a number with commas between its thousands."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the number."""
+        is_grouped = isinstance(value, str) and re.fullmatch(r"[1-9]\d{0,2}(,\d{3})+", value)
+        return super().convert(value.replace(",", "") if is_grouped else value, param, ctx)
+
+
 payments_option = click.option(
     "--payments-a-day",
-    type=click.IntRange(1, 10**9),
+    type=_GroupedRange(1, 10**9),
     metavar="N",
     help=f"Payments that the channel will carry, in and out. Its book then lasts for {LEAST_DAYS} days or more, if one "
-    "can. The usual book is enough for 360 a day.",
+    "can. It is never smaller than the usual book, which is enough for 360 a day.",
 )
 
 bits_option = click.option(
@@ -62,10 +74,11 @@ def book_size(payments_a_day: int | None, bits: int | None) -> BookSize:
     return size_for(payments_a_day) if payments_a_day else BookSize(bits)
 
 
-def backup_advice(wallet: str) -> str:
+def backup_advice(wallet: str, *, is_open: bool = False) -> str:
     """Return the reminder that every new channel needs."""
+    when = "if you have not since the new channel opened" if is_open else "once the channel is open"
     return (
-        f"once the channel is open, run `assent backup show --wallet {wallet} --out FILE` on a member, because an "
+        f"{when}, run `assent backup show --wallet {wallet} --out FILE` on a member, because an "
         "older backup cannot recover it"
     )
 

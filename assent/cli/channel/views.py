@@ -94,9 +94,17 @@ def _rows(channel: Channel) -> Iterator[str]:
     yield f"{short_id(channel)}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
     if channel.min_send_msat:
         yield f"  {_can_move(channel)}"
+    yield from _life_lines(channel)
     yield from (
         f"  {line}" for line in _reasons(channel, ChannelWarningCode.TOO_FEW_COINS, ChannelWarningCode.FROZEN)
     )
+
+
+def _life_lines(channel: Channel) -> Iterator[str]:
+    if channel.payments_left is not None:
+        yield f"  book: {channel.book_bits} bits, for about {channel.payments_left:,} more payments"
+    if channel.renewal:
+        yield f"  {channel.renewal}"
 
 
 def _can_move(channel: Channel) -> str:
@@ -155,6 +163,7 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
             f"  HTLC: {sats(htlc.msat // 1000)} {'out' if htlc.is_outgoing else 'in'}, until block "
             f"{htlc.last_block:,}, hash {htlc.payment_hash}"
         )
+    yield from _life_lines(channel)
     yield from _closing_lines(channel)
     for line in _reasons(channel):
         is_trouble = channel.trouble and line.startswith(channel.trouble)

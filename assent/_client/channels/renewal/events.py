@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from assent.events import Event
+from typing import ClassVar
+
+from assent.events import Event, Level
 from policy.profile.wording import sats
 
-__all__ = ["RenewalPlanned", "RenewalWaits"]
+__all__ = ["InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
 
 
 class RenewalPlanned(Event, frozen=True, kw_only=True):
@@ -19,12 +21,14 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
     old_sats: int
     new_sats: int
     others_sats: int
+    now_sats: int
+    is_open: bool
 
     def describe(self) -> str:
         """Return what can be received afterwards, and then the steps."""
         lines = [
             f"afterwards the wallet can receive about {sats(self.others_sats + self.new_sats)}; now it can receive "
-            f"{sats(self.others_sats + self.old_sats)}"
+            f"{sats(self.now_sats)}"
         ]
         if self.we_fund and self.new_sats < self.old_sats:
             lines.append(
@@ -33,12 +37,31 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
         if not self.we_fund and self.ours_sats:
             lines.append("  a channel that the peer funds pays only what it has received")
         returns = f", and {sats(self.ours_sats)} less fees returns to the wallet" if self.ours_sats else ""
+        end = (
+            f"once that works, the old one closes{returns}"
+            if self.is_open
+            else "the old one is no longer open"
+        )
         lines.append(
             f"replace channel {self.channel} with {self.peer}\n"
             f"  {'you fund' if self.we_fund else 'the peer funds'} a successor of {sats(self.amount_sats)}\n"
-            f"  once that works, the old one closes{returns}"
+            f"  {end}"
         )
         return "\n".join(lines)
+
+
+class InvoicesRerouted(Event, frozen=True):
+    """Open invoices name the channel that closes, and other channels that can receive their amounts."""
+
+    level: ClassVar[Level] = Level.WARNING
+    invoices: str
+
+    def describe(self) -> str:
+        """Return which, and what helps."""
+        return (
+            f"warning: {self.invoices} can now be paid only through other channels; give a payer who finds no route "
+            "a new invoice"
+        )
 
 
 class RenewalWaits(Event, frozen=True):

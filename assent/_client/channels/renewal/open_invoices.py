@@ -12,18 +12,18 @@ from cluster.features.channels.protocol.requests import Status
 from lightning.invoices import read_payable
 from taproot.invoices import NotProven
 
-__all__ = ["depending_on", "others_until_s"]
+__all__ = ["in_words", "naming", "others_until_s"]
 
-_PAGE = 1_000
+_PAGE, _MOST_NAMED = 1_000, 10
 
 
-def depending_on(
+def naming(
     wallet: SyncedWallet, status: Status, channels: Sequence[Channel], old: Channel
-) -> list[OwnInvoice]:
-    """Return this client's open invoices that name `old`, and whose amount their other channels cannot receive."""
+) -> tuple[list[OwnInvoice], list[OwnInvoice]]:
+    """Return this client's open invoices that name `old`: those that need it, and those that others cover."""
     scids = {it.channel.hex(): int.from_bytes(it.facts.scid) for it in status.channels if it.facts}
     others = {(it.peer, scids.get(it.id)): it.receivable_msat for it in channels if it.id != old.id}
-    needing = []
+    needing, covered = list[OwnInvoice](), list[OwnInvoice]()
     for invoice in _open(wallet):
         with suppress(NotProven):
             paths = read_payable(invoice.invoice, wallet.known.wallet.charter.network).hints
@@ -31,9 +31,16 @@ def depending_on(
             is_covered = sum(others.get(key, 0) for key in named) >= invoice.amount_msat
             # A new host may not know the short id yet.
             names_old = any(peer == old.peer and scids.get(old.id) in {None, 0, scid} for peer, scid in named)
-            if names_old and not is_covered:
-                needing.append(invoice)
-    return needing
+            if names_old:
+                (covered if is_covered else needing).append(invoice)
+    return needing, covered
+
+
+def in_words(invoices: Sequence[OwnInvoice]) -> str:
+    """Return their number, and the ids of those that expire last."""
+    names = [it.payment_hash[:12] for it in sorted(invoices, key=lambda it: -it.expires_ms)[:_MOST_NAMED]]
+    more = " and more" if len(invoices) > len(names) else ""
+    return f"{len(invoices):,} open invoice{'s' if len(invoices) > 1 else ''} ({', '.join(names)}{more})"
 
 
 def others_until_s(status: Status, old: Channel, client: bytes) -> int:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 
 from msgspec import Struct
 
@@ -22,8 +23,9 @@ from assent._client.channels.offers import offers_of
 from assent._client.channels.opening import Opening, open_channel
 from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
-from assent._client.channels.renewal.events import RenewalPlanned, RenewalWaits
-from assent._client.channels.renewal.open_invoices import depending_on, others_until_s
+from assent._client.channels.renewal.events import InvoicesRerouted, RenewalPlanned, RenewalWaits
+from assent._client.channels.renewal.open_invoices import in_words, naming, others_until_s
+from assent._client.channels.renewal.plans import Plan, PlanFile
 from assent._client.channels.renewal.successors import ENDING, Invitations, Successor, funded_successor
 from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent._client.channels.warnings import ChannelWarningCode
@@ -36,7 +38,7 @@ from curve import tagged_hash
 from policy.judging import channel_tags
 from policy.profile.wording import sats
 
-__all__ = ["Renewal", "Renewed", "renew_channel"]
+__all__ = ["Renewal", "Renewed", "cancel_renewal", "renew_channel"]
 
 _PEER_FEE_SATS = 7_220
 """What a peer that funds at 10 sat/vB keeps for the commitment, besides its reserve of 1 %."""
@@ -50,11 +52,11 @@ _UNROUTABLE = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """A renewal as the user asks for it. What is None, and a `book` without bits, stays as in the old channel.
+    """A requested renewal. What is None, and a `book` without bits, is as last asked, or as in the old channel.
 
     Attributes:
         opening: returns how to open a channel with this peer and amount.
-        again: replace a successor that has closed.
+        again: open a successor although the last one, or the old channel, has closed.
     """
 
     prefix: str
@@ -76,6 +78,18 @@ class Renewed(Struct, frozen=True):
 
 def renew_channel(command: PaymentCommand, renewal: Renewal) -> Renewed:
     """Start or resume a renewal. Raise Waiting if time is up before the old channel's close is published."""
+    with _locked(command, renewal) as renewer:
+        return renewer.run()
+
+
+def cancel_renewal(command: PaymentCommand, renewal: Renewal) -> Channel:
+    """Forget an unfinished renewal, and return its old channel. No channel closes."""
+    with _locked(command, renewal) as renewer:
+        return renewer.cancel()
+
+
+@contextmanager
+def _locked(command: PaymentCommand, renewal: Renewal) -> Iterator[_Renewer]:
     command.sync()
     renewer, locks = _Renewer(command, renewal), command.wallet.locks
     # One lock for the peer, since two commands could otherwise take the same channel of it as their successor.
@@ -85,7 +99,7 @@ def renew_channel(command: PaymentCommand, renewal: Renewal) -> Renewed:
             "another command is renewing a channel with this peer; let it end", code="channel-waiting"
         )
     try:
-        return renewer.run()
+        yield renewer
     except ClusterError as error:
         error.facts = {**error.facts, **renewer.facts()}
         raise
@@ -102,6 +116,7 @@ class _Renewer:
         self._look()
         copies = BookCopies(self._client.party.datadir, self._wallet.ledger.wallet_id)
         self._prefix, self._invitations = self.old.id, Invitations(copies.made_directory(), self.old)
+        self._plans = PlanFile(copies.directory, self.old)
         self._successor: Successor | None = None
         self._peer_command: str | None = None
 
@@ -126,9 +141,32 @@ class _Renewer:
         self._look()
         return Renewed(old, self._new, self._listing.receivable_msat)
 
+    def cancel(self) -> Channel:
+        """Delete what is stored, unless the close or our funding goes on by itself."""
+        old, name = self.old, short_id(self.old)
+        if old.phase is not ChannelPhase.OPEN:
+            raise Refused(
+                f"channel {name} is {old.phase}, so no renewal can be cancelled", code="channel-refused"
+            )
+        self._successor, _ = funded_successor(self._wallet, self._status, self._listing.channels, old)
+        if self._successor and not self._successor.has_ended:
+            new = self._successor.id.hex()[:12]
+            if self._new is None or self._new.phase is not ChannelPhase.OPEN:
+                raise UsageError(
+                    f"the successor {new} is being funded; let it open, or first run `assent channel close {new}`",
+                    code="channel-pending",
+                )
+        self._invitations.withdraw()
+        self._plans.store(None)
+        return old
+
     def facts(self) -> dict[str, object]:
         """Return what a script needs to go on after an error."""
-        return {"successor": self._successor and self._successor.id.hex(), "peer_command": self._peer_command}
+        return {
+            "successor": self._successor and self._successor.id.hex(),
+            "successor_phase": self._new and self._new.phase.value,
+            "peer_command": self._peer_command,
+        }
 
     @property
     def _new(self) -> Channel | None:
@@ -161,7 +199,7 @@ class _Renewer:
         self._wait()
 
     def _begin(self, payment_id: bytes) -> None:
-        old, asked, invited = self.old, self._renewal, self._invitations.own
+        old, asked, last = self.old, self._renewal, self._plans.read()
         if old.phase is not ChannelPhase.OPEN and old.phase not in ENDING:
             raise UsageError(
                 f"channel {short_id(old)} is {old.phase}; renew an open one", code="channel-pending"
@@ -170,34 +208,37 @@ class _Renewer:
             raise Refused(
                 f"channel {short_id(old)} has ended; use `assent channel open`", code="channel-ended"
             )
-        amount_sats = asked.amount_sats or (invited.sats if invited else old.sats)
-        we_fund = old.we_fund and not invited if asked.we_fund is None else asked.we_fund
-        self._show(amount_sats, we_fund=we_fund)
-        if we_fund:
-            self._fund(payment_id, amount_sats)
-        else:
-            self._invite(amount_sats)
+        if old.phase is ChannelPhase.CLOSED and not asked.again:
+            raise Refused(
+                f"channel {short_id(old)} is closed; to open another with its peer, add --again",
+                code="channel-ended",
+            )
+        amount_sats, book = asked.amount_sats or (last or old).sats, self._book()
+        we_fund = (last or old).we_fund if asked.we_fund is None else asked.we_fund
+        plan = Plan(amount_sats, we_fund, book.bits, book.payments_a_day)
+        if not we_fund:
+            self._invite(plan)
+            return
+        self._show(amount_sats, None, we_fund=True)
+        try:
+            self._fund(payment_id, amount_sats, partial(self._plans.store, plan))
+        except Refused as error:
+            if error.code == "not-confirmed":
+                self._plans.store(last)
+            raise
 
     def _resume(self, successor: Successor) -> None:
-        asked, name = self._renewal, successor.id.hex()[:12]
         if successor.has_ended:
             raise _ended(successor)
-        wanted_sats = asked.amount_sats or successor.sats
-        fits = wanted_sats == successor.sats or (not successor.we_fund and wanted_sats < successor.sats)
-        if not fits or asked.we_fund not in {None, successor.we_fund}:
-            raise UsageError(
-                f"it has the successor {name} of {sats(successor.sats)} already; leave out AMOUNT and --funder to go "
-                f"on, or first run `assent channel close {name}`",
-                code="conflicting-options",
-            )
+        _check_fits(self._renewal, self.old, successor, self._new)
         if self.old.phase is ChannelPhase.OPEN:
-            self._show(successor.sats, we_fund=successor.we_fund)
+            self._show(successor.sats, self._new, we_fund=successor.we_fund)
             self._command.ask_to_confirm()
         if successor.is_own and (self._new is None or self._new.phase is not ChannelPhase.OPEN):
             self._fund(successor.id[:16], successor.sats)
 
-    def _show(self, amount_sats: int, *, we_fund: bool) -> None:
-        old, new = self.old, self._new
+    def _show(self, amount_sats: int, new: Channel | None, *, we_fund: bool) -> None:
+        old = self.old
         abilities = abilities_of(self._status, self._listing.must_stay_on)
         others = [each for key, each in abilities.items() if key.hex() not in {old.id, new and new.id}]
         expected_sats = 0 if we_fund else max(0, amount_sats - amount_sats // 100 - _PEER_FEE_SATS)
@@ -213,16 +254,20 @@ class _Renewer:
             if new and is_ready
             else expected_sats,
             others_sats=total_receivable_msat(others) // 1000,
+            now_sats=self._listing.receivable_msat // 1000,
+            is_open=old.phase is ChannelPhase.OPEN,
         )
         self._wallet.progress(plan)
 
     def _book(self) -> BookSize:
-        size, channel = self._renewal.book, self._status.state.channel(bytes.fromhex(self.old.id))
-        if size.bits or channel is None:
-            return size
-        return BookSize(min(channel.proposal.book.bits, self._status.book_bits or channel.proposal.book.bits))
+        size, old_bits = self._renewal.book, self.old.book_bits
+        if not size.bits and (last := self._plans.read()):
+            size = BookSize(last.bits, last.payments_a_day)
+        if not size.bits and old_bits:
+            size = BookSize(min(old_bits, self._status.book_bits or old_bits))
+        return replace(size, takes_reserved=False)
 
-    def _fund(self, payment_id: bytes, amount_sats: int) -> None:
+    def _fund(self, payment_id: bytes, amount_sats: int, on_start: Callable[[], None] | None = None) -> None:
         old, peer = self.old, bytes.fromhex(self.old.peer)
         if not old.address:
             raise UsageError(
@@ -230,6 +275,7 @@ class _Renewer:
                 code="invalid-endpoint",
             )
         opening = self._renewal.opening(Peer(peer, old.address), amount_sats)
+        opening = replace(opening, renews=short_id(old), on_start=on_start)
         channel_id = Funding(self._wallet, peer, amount_sats).channel_id(payment_id)
         try:
             open_channel(
@@ -240,25 +286,25 @@ class _Renewer:
                 self._successor = Successor(channel_id, amount_sats, True, False, is_own=True)
                 self._invitations.withdraw()
 
-    def _invite(self, amount_sats: int) -> None:
-        status, channels, invitations = self._status, self._listing.channels, self._invitations
-        is_there = invitations.own and any(
-            it.sats >= amount_sats for it in invitations.offered(status, channels)
-        )
-        if is_there:
+    def _invite(self, plan: Plan) -> None:
+        if answer := self._invitations.answer(self._status, self._listing.channels, plan.sats):
+            self._show(answer.sats, answer, we_fund=False)
             self._command.ask_to_confirm()
+            self._plans.store(plan)
         else:
-            self._prepare_for_peer(amount_sats)
-        invitations.invite(amount_sats, channels)
+            self._prepare_for_peer(plan)
+        self._invitations.invite(plan.sats, self._listing.channels)
 
-    def _prepare_for_peer(self, amount_sats: int) -> None:
+    def _prepare_for_peer(self, plan: Plan) -> None:
         status, taker = self._status, Taker(bytes.fromhex(self.old.peer), we_fund=False)
         with self._link() as link:
-            line = peer_command(link, status, bytes.fromhex(self.old.peer), amount_sats)
+            line = peer_command(link, status, bytes.fromhex(self.old.peer), plan.sats)
             needs_book(link, status, self._client.keys.identity().public, self._book(), taker)
+            self._show(plan.sats, None, we_fund=False)
             if status.acceptance and status.acceptance.missing_sats:
                 self._wallet.progress(ReserveShort(status.acceptance.missing_sats, self._listing.wallet))
             self._command.ask_to_confirm()
+            self._plans.store(plan)
             started = time.monotonic()
             ensure_book(self._client, link, status, self._book(), taker)
             self._command.extend_wait(time.monotonic() - started)
@@ -306,24 +352,45 @@ class _Renewer:
         if self.old.phase is not ChannelPhase.OPEN:
             return ""
         refresh_invoices(self._client, self._wallet)
-        own = depending_on(self._wallet, self._status, self._listing.channels, self.old)
+        own, covered = naming(self._wallet, self._status, self._listing.channels, self.old)
         others_s = others_until_s(self._status, self.old, self._client.keys.identity().public)
-        if last := max(own, key=lambda invoice: invoice.expires_ms, default=None):
-            reason, until_s = (
-                f"open invoices need it, the last ({last.payment_hash[:12]})",
-                last.expires_ms // 1000,
-            )
+        advice = f"run `assent channel close {short_id(self.old)}`"
+        if own:
+            reason, until_s = f"it is needed for {in_words(own)}", max(it.expires_ms for it in own) // 1000
+            advice = "run `assent invoice cancel ID` for each"
         elif others_s > time.time():
             reason, until_s = "another client's invoices, if unpaid, need it", others_s
         else:
+            if covered:
+                self._wallet.progress(InvoicesRerouted(in_words(covered)))
             return ""
         until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(until_s))
-        return f"{reason} until {until}; to give them up, run `assent channel close {short_id(self.old)}`"
+        return f"{reason} until {until}; to give them up, {advice}"
+
+
+def _check_fits(asked: Renewal, old: Channel, successor: Successor, new: Channel | None) -> None:
+    """Raise UsageError if the command asks for another successor than the one that exists."""
+    name, wanted_sats, bits = (
+        successor.id.hex()[:12],
+        asked.amount_sats or successor.sats,
+        new.book_bits if new else 0,
+    )
+    fits = wanted_sats == successor.sats or (not successor.we_fund and wanted_sats < successor.sats)
+    book = f" with a book of {bits} bits" if bits and bits < (asked.book.bits or 0) else ""
+    if fits and not book and asked.we_fund in {None, successor.we_fund}:
+        return
+    subject, advice = f"channel {short_id(old)}", f"run `assent channel renew {name}` to change that one"
+    if old.phase is ChannelPhase.OPEN:
+        subject, advice = "it", f"finish with `assent channel renew {short_id(old)}`, then {advice}"
+    raise UsageError(
+        f"{subject} already has the successor {name} of {sats(successor.sats)}{book}; {advice}",
+        code="conflicting-options",
+    )
 
 
 def _ended(successor: Successor) -> Refused:
     name = successor.id.hex()[:12]
     return Refused(
-        f"its successor {name} is closing or closed; see `assent channel show {name}`, or open another with --again",
+        f"the successor {name} is closing or closed; see `assent channel show {name}`, or open another with --again",
         code="channel-ended",
     )

@@ -6,9 +6,10 @@ a random id. So the client that asks for it stores which channels it cannot be, 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -22,9 +23,11 @@ from curve import tagged_hash
 from lightning.log.state import Stage
 from lightning.values import Sats, Value, decode, encode
 
-__all__ = ["ENDING", "Invitations", "Successor", "funded_successor"]
+__all__ = ["ENDING", "Invitations", "Successor", "funded_successor", "funding_ids", "read_file"]
 
 MAX_ATTEMPTS = 64
+
+_Stored = TypeVar("_Stored", bound=Value)
 
 ENDING = frozenset({ChannelPhase.CLOSING, ChannelPhase.FORCE_CLOSING, ChannelPhase.CLOSED})
 
@@ -40,14 +43,19 @@ class Successor:
     is_own: bool = False
 
 
+def funding_ids(old: Channel) -> Iterator[bytes]:
+    """Yield the payment ids for a channel's successors, in the order of their use."""
+    for attempt in range(MAX_ATTEMPTS):
+        yield tagged_hash("assent/channel/successor", bytes.fromhex(old.id), bytes([attempt]))[:16]
+
+
 def funded_successor(
     wallet: SyncedWallet, status: Status, channels: Sequence[Channel], old: Channel
 ) -> tuple[Successor | None, bytes]:
     """Return the newest successor that this wallet funds, and the payment id for another. Withdraw failed fundings."""
     listed = {bytes.fromhex(info.id)[:16]: info for info in channels}
     used, newest, free = {key[:16] for key in status.state.used_ids}, None, list[bytes]()
-    for attempt in range(MAX_ATTEMPTS):
-        payment_id = tagged_hash("assent/channel/successor", bytes.fromhex(old.id), bytes([attempt]))[:16]
+    for payment_id in funding_ids(old):
         info = listed.get(payment_id)
         if payment_id in wallet.ledger.state(payment_id).payments:
             newest = _stored(wallet, status, old, payment_id, info) or newest
@@ -109,7 +117,7 @@ class Invitations:
 
     def __init__(self, directory: Path, old: Channel) -> None:
         self._path, self._peer = directory / f"{old.id}.renewal", old.peer
-        self.own = _read(self._path) if self._path.exists() else None
+        self.own = read_file(self._path, Invitation) if self._path.exists() else None
 
     def invite(self, sats: int, channels: Sequence[Channel]) -> None:
         """Store that the peer's next channel is the successor. A repeat changes only the amount."""
@@ -117,14 +125,17 @@ class Invitations:
         self._store(Invitation(sats, self.own.others if self.own and not self.own.taken else others))
 
     def withdraw(self) -> None:
-        """Forget the request, because we fund the successor after all."""
+        """Forget the request."""
         self._path.unlink(missing_ok=True)
         self.own = None
 
     def offered(self, status: Status, channels: Sequence[Channel]) -> list[Channel]:
         """Return the peer's certified channels since the request that replace no other, open ones first."""
         assert self.own is not None
-        others = {*self.own.others, *(_read(path).taken for path in self._path.parent.glob("*.renewal"))}
+        others = {
+            *self.own.others,
+            *(read_file(path, Invitation).taken for path in self._path.parent.glob("*.renewal")),
+        }
         theirs = (it for it in channels if it.peer == self._peer and not it.we_fund and it.has_exit)
         live = (
             it
@@ -132,6 +143,12 @@ class Invitations:
             if it.id not in others and it.phase not in ENDING and not _has_failed(status, it)
         )
         return sorted(live, key=lambda info: info.phase is not ChannelPhase.OPEN)
+
+    def answer(self, status: Status, channels: Sequence[Channel], sats: int) -> Channel | None:
+        """Return the offered channel that a request for this amount would take."""
+        if self.own is None or self.own.taken:
+            return None
+        return next((it for it in self.offered(status, channels) if it.sats >= sats), None)
 
     def successor(self, status: Status, channels: Sequence[Channel]) -> Successor | None:
         """Return the peer's channel that answers the request. Once that is open, it can replace no other."""
@@ -141,7 +158,7 @@ class Invitations:
             info = next((it for it in channels if it.id == own.taken), None)
             sats = own.sats if info is None else info.sats
             return Successor(bytes.fromhex(own.taken), sats, False, info is None or info.phase in ENDING)
-        info = next((it for it in self.offered(status, channels) if it.sats >= own.sats), None)
+        info = self.answer(status, channels, own.sats)
         if info is None:
             return None
         if info.phase is ChannelPhase.OPEN:
@@ -153,9 +170,10 @@ class Invitations:
         self.own = invitation
 
 
-def _read(path: Path) -> Invitation:
+def read_file(path: Path, kind: type[_Stored]) -> _Stored:
+    """Return what a renewal has stored. Raise StateError if the file is damaged."""
     try:
-        return decode(read_private(path), Invitation)
+        return decode(read_private(path), kind)
     except ValueError:
         raise StateError(
             f"{path}: is damaged; delete it, and see whether `assent channel list` shows a successor",

@@ -1,0 +1,78 @@
+"""Stores what a started renewal asked for, and marks its channels in a list."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent._client.channels.listing import ChannelList
+from assent._client.channels.renewal.successors import ENDING, Invitations, funding_ids, read_file
+from assent._client.channels.results import Channel, ChannelPhase, short_id
+from cluster.errors import StateError
+from cluster.features.channels.protocol.reports import BookBits
+from cluster.features.channels.protocol.requests import Status
+from cluster.io.storage.files import write_private
+from lightning.values import U32, Sats, Value, encode
+
+__all__ = ["Plan", "PlanFile", "with_renewals"]
+
+
+class Plan(Value, frozen=True):
+    """What a repeated command takes for the options that it leaves out."""
+
+    sats: Sats
+    we_fund: bool
+    bits: BookBits | None
+    payments_a_day: U32
+
+
+class PlanFile:
+    """The file `CHANNEL.plan` in `directory`."""
+
+    def __init__(self, directory: Path, old: Channel) -> None:
+        self.path = directory / f"{old.id}.plan"
+
+    def read(self) -> Plan | None:
+        """Return the plan, if there is one. Raise StateError if it is damaged."""
+        return read_file(self.path, Plan) if self.path.exists() else None
+
+    def store(self, plan: Plan | None) -> None:
+        """Replace the plan, or delete it."""
+        if plan is None:
+            self.path.unlink(missing_ok=True)
+        else:
+            write_private(self.path, encode(plan))
+
+
+def with_renewals(listing: ChannelList, status: Status, directory: Path) -> ChannelList:
+    """Mark both channels of each renewal that this client has started and not finished."""
+    marks = {}
+    for old in listing.channels:
+        if old.phase is ChannelPhase.OPEN and PlanFile(directory, old).path.exists():
+            new = next(_successors(directory, status, listing.channels, old), None)
+            command = f"`assent channel renew {short_id(old)}` continues"
+            if new is None:
+                marks[old.id] = f"its renewal has no successor yet; {command}, or gives up with --cancel"
+            else:
+                marks[old.id] = f"is being replaced by {short_id(new)}; {command}"
+                marks[new.id] = f"replaces {short_id(old)}"
+    return replace(
+        listing, channels=tuple(replace(it, renewal=marks.get(it.id, "")) for it in listing.channels)
+    )
+
+
+def _successors(
+    directory: Path, status: Status, channels: Sequence[Channel], old: Channel
+) -> Iterator[Channel]:
+    live = [it for it in channels if it.phase not in {*ENDING, ChannelPhase.FAILED}]
+    ours = {payment_id.hex() for payment_id in funding_ids(old)}
+    yield from (it for it in live if it.we_fund and it.id[:32] in ours)
+    with suppress(StateError):  # the renewal itself reports a damaged file
+        invitations = Invitations(directory, old)
+        if (own := invitations.own) and own.taken:
+            yield from (it for it in live if it.id == own.taken)
+        elif own and (answer := invitations.answer(status, channels, own.sats)):
+            yield answer
