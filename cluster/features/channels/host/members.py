@@ -119,7 +119,7 @@ class Members:
         return [member for member, report in self.reports().items() if report.is_low_on_disk]
 
     def lacking_room(self) -> Refusal | None:
-        """Return why no payment may start or be accepted, if fewer than w members have the disk space to complete it."""
+        """Return why no payment may start or be accepted, if fewer than w members have enough free disk."""
         low, w = self.low_on_disk(), self._group.w
         if not low or len(set(self.awake()).difference(low)) >= w:
             return None
