@@ -555,6 +555,8 @@ def old_payments(wallet, count):
         new = {"id": short, "payment": short, "reference": long, "payment_hash": long, "key": f"old-{n}"}
         copies += (replace(r, **{f: new[f] for f in r.__struct_fields__ if f in new}) for r in records)
     wallet.ledger.append(copies)
+    with wallet.book.writing() as db:  # the host has long been told of old payments
+        db.execute("DELETE FROM untold_booking")
 
 
 def test_one_more_payment_does_no_more_database_work_after_many(purse, cluster, monkeypatch):

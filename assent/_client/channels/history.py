@@ -67,8 +67,10 @@ class HistoryUpkeep:
 
     def _untold(self) -> ConfirmBooked | None:
         query = "SELECT number, id, is_invoice, at_ms FROM untold_booking ORDER BY number LIMIT ?"
-        rows = self._told = self._ledger.book.rows(query, MAX_BATCH) if self._line.has_release_14 else []
+        rows = self._told = self._ledger.book.rows(query, MAX_BATCH)
         if not rows or (len(rows) < MAX_BATCH and self._ledger.now_ms() - rows[0][3] < WAIT_MS):
+            return None
+        if not self._line.has_release_14:
             return None
         return ConfirmBooked(
             tuple(row[1] for row in rows if not row[2]), tuple(row[1] for row in rows if row[2])

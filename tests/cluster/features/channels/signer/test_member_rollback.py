@@ -162,6 +162,7 @@ def test_a_wallet_that_is_made_after_a_loss_is_not_affected():
     nodes.answer("node0", QuarantineEnded())
     nodes.start("node0")
     new = nodes.make_channel_wallet(1, "new")
+    nodes.run(ms=3_000)
     for _ in range(2):
         members = channels_of(nodes.node("node0")).members
         memberships = [members[wallet.wallet_id].membership for wallet in (old, new)]
