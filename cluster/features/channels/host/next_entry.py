@@ -17,7 +17,7 @@ _MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
 """A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
 
 _TAKE_BYTES = 3 * _MAX_BYTES // 4
-"""Peers decide how many `take` steps wait, so those leave room for payments, facts and accepts."""
+"""Peers decide how many `take` steps wait, so those leave space for payments, facts and accepts."""
 
 _S = TypeVar("_S", bound=Step)
 

@@ -22,7 +22,7 @@ class DiskWatch:
         self._disk, self._due_s = Disk(), 0.0
 
     def look(self, now_s: float) -> Disk:
-        """Return the latest measurement. A file system that states no size counts as having room."""
+        """Return the latest measurement. A file system that states no size counts as having space."""
         if now_s >= self._due_s:
             self._due_s = now_s + MEASURE_EVERY_S
             with suppress(OSError):

@@ -156,7 +156,7 @@ class PaymentNews(Value, frozen=True):
     trouble: Refused | None = None
     lapsed: Verdicts = ()
     is_held: Annotated[bool, SINCE_14] = False
-    """True in an answer if a peer has its HTLC or it waits for a slow channel, so the host has room for another."""
+    """True in an answer if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
 
 
 class InvoiceNews(Value, frozen=True):

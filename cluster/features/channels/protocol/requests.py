@@ -55,7 +55,7 @@ AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
 """The tags of the troubles that warn against a forced close."""
 
 MAX_ENDED = 96
-"""For how many channels that have ended a status always has room."""
+"""For how many channels that have ended a status always has space."""
 
 MAX_AWAITED = 16
 

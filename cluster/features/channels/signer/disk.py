@@ -12,7 +12,7 @@ RESERVE_MIB = 1_024
 
 
 class Disk(NamedTuple):
-    """What the node's process has last measured. Without a measurement there is room."""
+    """What the node's process has last measured. Without a measurement there is space."""
 
     free_mib: int = 2 * RESERVE_MIB
     reserve_mib: int = RESERVE_MIB
@@ -34,7 +34,7 @@ class Disk(NamedTuple):
 
     @property
     def is_exhausted(self) -> bool:
-        """True if what a host can cause with every state must stay in memory, to leave room for exits and claims."""
+        """True if what a host can cause with every state must stay in memory, to leave space for exits and claims."""
         return 2 * self.free_mib < self.reserve_mib
 
     @property

@@ -9,7 +9,7 @@ from lightning.views import Ending
 
 
 class UnstoredState:
-    """Stores it when there is room again, and once for each mined close, whose claims must outlast a restart."""
+    """Stores it when there is space again, and once for each mined close, whose claims must outlast a restart."""
 
     def __init__(self, membership: Membership, claiming: Claiming) -> None:
         self._membership, self._claiming = membership, claiming

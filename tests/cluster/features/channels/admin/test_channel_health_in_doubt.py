@@ -178,7 +178,9 @@ def test_a_service_that_never_reaches_the_host_says_so(clock, monkeypatch, tmp_p
     monkeypatch.setattr(channels, "open_wallet", fail)
     for clock.now_s, expected in ((0, []), (100, []), (130, [{"channels-unchecked": "warning"}])):
         with pytest.raises(PeerError):
-            channels.drive_channels(board.report, channels.DataDir(tmp_path, "regtest"), None, b"", lambda: None)
+            channels.drive_channels(
+                board.report, channels.DataDir(tmp_path, "regtest"), None, b"", lambda: None
+            )
         assert list(map(found, board.channels())) == expected
 
 
