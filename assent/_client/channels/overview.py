@@ -52,7 +52,7 @@ def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> C
     """Ask the host of the channel wallet `name`. Raise PeerError if it does not answer, and Misbehaviour if it lies."""
     from assent._client.channels.book_copies import BookCopies
     from assent._client.channels.host_link import HostLink
-    from assent._client.channels.renewal.plans import with_renewals
+    from assent._client.channels.successors.plans import with_renewals
 
     with opened(datadir, "client") as party:
         if party.is_viewer:

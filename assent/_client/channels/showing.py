@@ -15,9 +15,9 @@ from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.results import catch_up
-from assent._client.channels.renewal.plans import with_renewals
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
+from assent._client.channels.successors.plans import with_renewals
 from assent._client.channels.totals import totals_of
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.waiting import has_service

@@ -25,9 +25,9 @@ from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
 from assent._client.channels.renewal.events import InvoicesRerouted, RenewalPlanned, RenewalWaits
 from assent._client.channels.renewal.open_invoices import in_words, naming, others_until_s
-from assent._client.channels.renewal.plans import Plan, PlanFile
-from assent._client.channels.renewal.successors import ENDING, Invitations, Successor, funded_successor
 from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
+from assent._client.channels.successors.finding import ENDING, Invitations, Successor, funded_successor
+from assent._client.channels.successors.plans import Plan, PlanFile
 from assent._client.channels.warnings import ChannelWarningCode
 from assent._client.fees import Fee
 from assent._client.payments.command import PaymentCommand

@@ -9,8 +9,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from assent._client.channels.listing import ChannelList
-from assent._client.channels.renewal.successors import ENDING, Invitations, funding_ids, read_file
 from assent._client.channels.results import Channel, ChannelPhase, short_id
+from assent._client.channels.successors.finding import ENDING, Invitations, funding_ids, read_file
 from cluster.errors import StateError
 from cluster.features.channels.protocol.reports import BookBits
 from cluster.features.channels.protocol.requests import Status

@@ -1,0 +1,1 @@
+"""Remembers and finds the channel that replaces another in a renewal."""
