@@ -234,7 +234,7 @@ def _check_links(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
 def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
     for wallet in status.wallets:
         if wallet.stage == Stage.COMPLETE and not has_copy_outside(datadir, wallet.wallet_id):
-            has_channels = channels_in(Node(datadir).backup(wallet.name).file.encode())[0]
+            has_channels = status.channels and channels_in(Node(datadir).backup(wallet.name).file.encode())[0]
             yield Problem(
                 ProblemCode.NO_BACKUP_ELSEWHERE,
                 f"no backup of wallet {wallet.name} has been verified on another disk"

@@ -68,7 +68,7 @@ def test_a_client_from_the_first_backup_rescues_with_the_present_holders(tmp_pat
         rival = replace(present, id=bytes(32))
         for holders, expected in ((None, ["copy-outdated"]), (rival, ["copy-outdated"]), (present, [])):
             store_copy(datadir, wallet_id, Path("/dev/null"), is_complete=True, holders=holders)
-            status = SimpleNamespace(wallets=Node(datadir).wallets())
+            status = SimpleNamespace(wallets=Node(datadir).wallets(), channels=())
             assert [problem.code for problem in _check_backups(datadir, status)] == expected
         asking = cluster.begin(
             CLIENT, "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB", "--to", PLACE,

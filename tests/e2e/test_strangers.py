@@ -165,7 +165,7 @@ def test_a_newer_database_is_refused_and_not_touched(cluster: CrashCluster) -> N
     connection.close()
     before = database.read_bytes()
     done = cluster.run("home", "node", "run", passphrase=True)
-    one_line(done, 3, "unsupported-version", str(database), "schema 7", "schema 1")
+    one_line(done, 3, "unsupported-version", str(database), "schema 7", "schema 2")
     assert database.read_bytes() == before
 
 

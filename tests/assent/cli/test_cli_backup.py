@@ -273,7 +273,9 @@ def test_the_check_and_the_doctor_say_that_a_copy_lacks_channels(
         monkeypatch.setattr(f"{module}.channels_in", lambda file: ([] if file == early else [b"note"], 0))
     monkeypatch.setattr("assent._device.doctor.has_copy_outside", lambda *_: False)
     assert told("node0", "check", str(tmp_path / "early.json"))["lacks_channels"]
-    problems = _check_backups(home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets()))
+    problems = _check_backups(
+        home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets(), channels=[None])
+    )
     assert "before a channel opened" in next(problems).text
 
 
@@ -286,5 +288,7 @@ def test_the_doctor_asks_for_a_new_copy_until_a_complete_one_is_verified(
     for copy, expected in ((replace(backup, acks=()), ["copy-outdated"]), (backup, [])):
         (tmp_path / "stick.json").write_bytes(write_backup(copy))
         told("node0", "check", str(tmp_path / "stick.json"))
-        problems = _check_backups(home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets()))
+        problems = _check_backups(
+            home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets(), channels=())
+        )
         assert [problem.code for problem in problems if "vault" in str(problem)] == expected

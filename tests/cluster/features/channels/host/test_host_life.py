@@ -64,7 +64,7 @@ def test_htlcs_and_fee_updates_are_taken_and_the_htlcs_failed():
 
 
 @pytest.mark.parametrize("by_peer", [False, True])
-def test_a_shutdown_waits_until_the_htlcs_are_failed(by_peer):
+def test_a_close_waits_until_the_htlcs_are_failed(by_peer):
     cluster = Cluster().accept()
     cluster.peer.add(5_000_000)
     if by_peer:
@@ -73,7 +73,9 @@ def test_a_shutdown_waits_until_the_htlcs_are_failed(by_peer):
         cluster.close()
     cluster.finish()
     kinds = [type(message) for message in cluster.peer.heard]
-    assert kinds.index(wire.UpdateFailMalformedHtlc) < kinds.index(wire.Shutdown)
+    # An HTLC that arrives during our close gets an early `shutdown`, so that no more follow.
+    later = wire.Shutdown if by_peer else wire.ClosingComplete
+    assert kinds.index(wire.UpdateFailMalformedHtlc) < kinds.index(later)
     assert cluster.balance_sats() - BEFORE_SATS in (PUSH_SATS, PUSH_SATS - 400)
 
 
