@@ -341,6 +341,19 @@ def test_a_large_book_is_kept_if_the_peer_starts_to_refuse_while_it_is_dealt(emp
     assert not empty.phases() and sorted(book.bits for book in empty.cluster.status().books) == [9, 10]
 
 
+def test_a_plain_opening_with_a_ready_book_makes_one_offer_as_in_release_13(empty, monkeypatch):
+    monkeypatch.setattr(books, "DEFAULT_BITS", 8)
+    words = *empty.opening()[:3], "--fee", "2sat/vB", "--wait", "0s"
+    empty.cluster.upload(1)
+    with monkeypatch.context() as patch:
+        patch.setattr(BoltPeer, "_on_OpenChannel", refuse)
+        empty.channel(*words, fails=PeerError.exit_code)
+    offers, take = [], BoltPeer._on_OpenChannel
+    monkeypatch.setattr(BoltPeer, "_on_OpenChannel", lambda *given: offers.append(take(*given)))
+    empty.channel(*words)
+    assert len(offers) == 1 and sorted(empty.phases()) == ["failed", "pending"]
+
+
 def test_a_renewal_leaves_the_book_of_another_peer(ours):
     ours.cluster.upload(1)
     [kept] = ours.cluster.status().books

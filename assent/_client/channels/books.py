@@ -112,8 +112,9 @@ def needs_book(
 
 
 def is_book_large(link: HostLink, status: Status, size: BookSize, taker: Taker) -> bool:
-    """Return True if this channel would use up a book above the usual size."""
-    return ((_ready_book(link, status, size, taker) or size).bits or 0) > DEFAULT_BITS
+    """Return True if this channel would use up a book above the usual size, or unasked, above release 13's largest."""
+    usual_bits = OLD_MAX_BITS if size == ANY_BOOK else DEFAULT_BITS
+    return ((_ready_book(link, status, size, taker) or size).bits or 0) > usual_bits
 
 
 def _ready_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -> BookHeader | None:

@@ -245,11 +245,11 @@ class Preparation:
         if status.exit_rate and is_book_large(link, status, size, self._taker):
             self._try(link, status, self.shown, deals=False)  # the first trial may be hours old
 
-    def _risks_book(self, link: HostLink, status: Status) -> bool:
-        """Return True for a renewal, for a large book, and if the last opening with this peer failed."""
+    def _risks_book(self, link: HostLink, status: Status, *, deals: bool) -> bool:
+        """Return True for a renewal, for a large book, and before dealing anew for a peer that failed an opening."""
         opening = self._opening
         phases = [it.phase for it in status.channels if it.peer == opening.peer.node_id and it.we_fund]
-        has_failed = phases[-1:] == [Phase.FAILED]
+        has_failed = deals and phases[-1:] == [Phase.FAILED]
         return bool(opening.renews) or has_failed or is_book_large(link, status, opening.book, self._taker)
 
     def _check_wallet(self, link: HostLink, status: Status) -> bool:
@@ -275,7 +275,7 @@ class Preparation:
         deadline = time.monotonic() + step_s(_TRIAL_S, self._command.wait_s, self._command.deadline)
         inputs = () if draft is None else draft.coins
         height = max((held.height for held in self._wallet.book.coins() if held.coin in inputs), default=0)
-        offers = opening.tries_peer and (draft is None or self._risks_book(link, status))
+        offers = opening.tries_peer and (draft is None or self._risks_book(link, status, deals=deals))
         trial = TryChannel(*opening.peer, opening.amount_sats, deals, offers, height)
         moved = (
             "no coins moved"
