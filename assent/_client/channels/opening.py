@@ -14,7 +14,8 @@ from assent._client.channels.events import ChannelProgressed, ChannelVerified, O
 from assent._client.channels.following import Follower, step_s
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
-from assent._client.channels.preparing import Opening, Preparation, opening_error
+from assent._client.channels.opening_errors import opening_error
+from assent._client.channels.preparing import Opening, Preparation
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.model import Payment

@@ -25,9 +25,10 @@ from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import OpeningPlanned
 from assent._client.channels.following import LEAST_STEP_S, step_s
 from assent._client.channels.funding import Funding
-from assent._client.channels.host_link import HostLink, host_link, refusal_error
+from assent._client.channels.host_link import HostLink, host_link
 from assent._client.channels.host_reliance import warn_if_host_needed
 from assent._client.channels.mainnet import check_opening
+from assent._client.channels.opening_errors import opening_error
 from assent._client.channels.peers import Peer
 from assent._client.channels.reserve import Choice, Reserve, reserve_for, stored_reserve
 from assent._client.channels.savings import Moves, Savings
@@ -37,14 +38,12 @@ from assent.events import Event, Level
 from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Phase, Request, Status, TryChannel
-from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN
 from policy.profile.wording import rate, sats
 from taproot.choose import Draft
 
-__all__ = ["Opening", "Preparation", "opening_error"]
+__all__ = ["Opening", "Preparation"]
 
 _TRIAL_S, _ASK_EVERY_S, _REMIND_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 30.0, 600_000
 
@@ -55,32 +54,6 @@ _LEAST_MOVE_VB = 3_000
 """A move is at least the fee for this size, about 20 times its own, since policies limit the share of the fee."""
 
 _SHORT = frozenset({"insufficient-funds", "no-exit-coin"})
-
-_NEXT_STEPS: dict[str, str] = {
-    "peer-unreachable": "check that it runs, and run this command again",
-    "peer-error": "change what it names, or choose another peer",
-    "peer-violation": "choose another peer",
-    Tag.DELAY: "ask the peer for another delay, or raise channels.our_delay",
-    Tag.TERMS: "ask the peer for other terms, or choose another peer",
-    Tag.DUST: "ask the peer for another dust limit, or choose another peer",
-    Tag.INITIAL_VALUE: "open a larger channel",
-}
-"""What helps, for the refusals that do not say it themselves."""
-
-_TOO_MANY_PENDING = "pending channels exceed maximum"
-_PENDING_ADVICE = (
-    "let your other channel with it confirm; lnd counts a cancelled one for 2,016 blocks, unless its owner finds it in "
-    "`lncli pendingchannels` and runs `lncli abandonchannel`"
-)
-
-
-def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
-    """Return the error for a failed trial or opening, with a next step."""
-    if refused.tag == "peer-error" and _TOO_MANY_PENDING in refused.reason:
-        refused = replace(refused, reason=f"{refused.reason}; {_PENDING_ADVICE}")
-    elif refused.tag in _NEXT_STEPS and "; " not in refused.reason:
-        refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
-    return refusal_error(refused, lead)
 
 
 @dataclass(frozen=True, slots=True)
