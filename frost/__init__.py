@@ -4,6 +4,8 @@ Functions take and return bytes, like the reference implementations, and the cal
 This package does no I/O and has no notion of transactions.
 """
 
+from typing import TYPE_CHECKING
+
 from frost.chilldkg import (
     coordinator_check_msg1,
     coordinator_check_msg2,
@@ -48,15 +50,6 @@ from frost.dkg_states import (
     RecoveryData,
 )
 from frost.errors import InvalidContributionError, ProtocolError, SessionStateError
-from frost.keygen_coordinator import Certified, Collecting1, Collecting2, KeygenCoordinator
-from frost.keygen_session import (
-    Acknowledged,
-    Failed,
-    Finished,
-    KeygenParticipant,
-    Started,
-    Undecided,
-)
 from frost.keys import (
     MAX_PARTICIPANTS,
     KeyShare,
@@ -80,6 +73,10 @@ from frost.signing import (
     sign,
 )
 from frost.simplpedpop import PublicDKGOutput
+
+if TYPE_CHECKING:
+    from frost.keygen_coordinator import Certified, Collecting1, Collecting2, KeygenCoordinator
+    from frost.keygen_session import Acknowledged, Failed, Finished, KeygenParticipant, Started, Undecided
 
 __all__ = [
     # key material
@@ -163,3 +160,13 @@ __all__ = [
     "RecoveryDataError",
     "InvalidRecoveryAckError",
 ]
+
+if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
+
+    def __getattr__(name: str) -> object:
+        """Import ChillDKG's session classes on first use, because a signing node calls the steps itself."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from frost import keygen_coordinator, keygen_session
+
+        return getattr(keygen_session if hasattr(keygen_session, name) else keygen_coordinator, name)

@@ -27,7 +27,6 @@ from taproot.invoices import payee_text, read_payee
 from taproot.keys import MAX_EXPRESSION_CHARS, ExtendedKey, WalletKey
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf, leaf_hash
 from taproot.locks import Locks
-from taproot.previous import MAX_WITH_PREVIOUS_BYTES, without_previous
 from taproot.reading import FURTHER, read_spend
 from taproot.refusals import REFUSALS, PsbtRefused
 from taproot.scripts import address_in, address_to_script, script_to_address, script_type
@@ -60,6 +59,7 @@ from taproot.weights import most_input_weight
 if TYPE_CHECKING:
     from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
     from taproot.describe_psbt import PsbtFacts, inspect_psbt
+    from taproot.previous import MAX_WITH_PREVIOUS_BYTES, without_previous
 
 __all__ = [
     "require_c_backend",
@@ -144,12 +144,13 @@ __all__ = [
 _LOADED_ON_USE = {
     "build": ("DUST_SATS", "Coin", "Payment", "build_psbt", "least_sats", "name_places"),
     "describe_psbt": ("PsbtFacts", "inspect_psbt"),
+    "previous": ("MAX_WITH_PREVIOUS_BYTES", "without_previous"),
 }
 
 if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
 
     def __getattr__(name: str) -> object:
-        """Import the code that builds or describes PSBTs on first use, because a signing node does neither."""
+        """Import the code that prepares or describes PSBTs on first use, because a signing node does neither."""
         for module, names in _LOADED_ON_USE.items():
             if name in names:
                 return getattr(import_module(f"{__name__}.{module}"), name)

@@ -34,9 +34,10 @@ ROOTS = (
     "taproot.uri",
     # A phone checks the charter of a channel wallet, though `NOT_HERE` names the package.
     "cluster.features.channels.signer.keygen",
-    # `taproot.__getattr__` imports these two by name, which the search for imports cannot see.
+    # `taproot.__getattr__` imports these by name, which the search for imports cannot see.
     "taproot.build",
     "taproot.describe_psbt",
+    "taproot.previous",
 )
 OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve")
 NOT_HERE = {
