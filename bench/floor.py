@@ -29,7 +29,7 @@ from nacl.bindings import crypto_sign, crypto_sign_open, crypto_sign_seed_keypai
 
 from bench.crypto import Rivals
 from bench.observed import Commits, Sizes
-from cluster.io.storage.store import LOG_PAGES
+from cluster.io.storage.database import LOG_PAGES
 from cluster.io.transport.profile import DEALER_OPTIONS, ROUTER_OPTIONS
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -11,19 +11,18 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.storage.database import connect, prepare
 from cluster.io.storage.files import read_private
-from cluster.io.storage.side_table import unchecked
-from cluster.io.storage.store import (
+from cluster.io.storage.schema import (
     APPLICATION_ID,
     MAX_BODY_BYTES,
     SCHEMA_VERSION,
     SIDE_SCHEMA,
-    connect,
     layout_is_ours,
-    prepare,
     record_table_is_ours,
     side_layout,
 )
+from cluster.io.storage.side_table import unchecked
 from cluster.io.storage.witness import WITNESS_BYTES, Witness
 from cluster.protocol.records.log import Head, Record
 

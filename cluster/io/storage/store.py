@@ -8,16 +8,23 @@ to catch attacks.
 
 from __future__ import annotations
 
-import os
 import sqlite3
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
 
 from cluster.errors import StateError, StorageFault
-from cluster.io.storage.copying import remove_with_logs
-from cluster.io.storage.files import check_private_file, move
+from cluster.io.storage.database import create_database, open_database, unreadable
+from cluster.io.storage.schema import (
+    MAX_BODY_BYTES,
+    MAX_KIND_BYTES,
+    MIGRATIONS,
+    SCHEMA_VERSION,
+    Migration,
+    add_side_layout,
+    side_layout,
+)
 from cluster.io.storage.verifying import (
     PendingVerification,
     Row,
@@ -34,53 +41,7 @@ from cluster.io.storage.witness import Witness
 from cluster.protocol.records.log import Head, Record, record_hash
 from cluster.protocol.records.snapshots import DELETION
 
-__all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
-
-APPLICATION_ID = 0x41535354
-"""The SQLite application id of a record log (`ASST`)."""
-
-SCHEMA_VERSION, SIDE_SCHEMA = 1, 2
-"""The schema of a new log, and that of one with `_SIDE_LAYOUT`, which the first commit with side data adds."""
-
-MAX_BODY_BYTES = 4 * 1024 * 1024
-"""The maximum size of a record's body."""
-
-MAX_KIND_BYTES = 64
-"""The maximum length of a record's kind."""
-
-LOG_PAGES = 64
-"""The number of pages after which the write-ahead log is checkpointed and reused.
-
-Syncing a growing file costs about 50% more, because the file system must also commit its length.
-"""
-
-Migration = Callable[[sqlite3.Connection], None]
-"""Upgrades a database by one schema version, inside an open transaction."""
-
-MIGRATIONS: Mapping[int, Migration] = {}
-"""The migration from each older schema version to the next. The first version is 1."""
-
-_LAYOUT = (
-    f"""CREATE TABLE record (
-    height INTEGER PRIMARY KEY CHECK (height >= 0),
-    wallet_id BLOB NOT NULL CHECK (typeof(wallet_id) = 'blob' AND length(wallet_id) = 32),
-    kind TEXT NOT NULL CHECK (typeof(kind) = 'text' AND length(kind) BETWEEN 1 AND {MAX_KIND_BYTES}),
-    body BLOB NOT NULL CHECK (typeof(body) = 'blob' AND length(body) <= {MAX_BODY_BYTES}),
-    prev BLOB NOT NULL CHECK (typeof(prev) = 'blob' AND length(prev) = 32),
-    hash BLOB NOT NULL CHECK (typeof(hash) = 'blob' AND length(hash) = 32)
-)""",
-    """CREATE TRIGGER record_is_never_changed BEFORE UPDATE ON record
-BEGIN SELECT RAISE(ABORT, 'records are never changed'); END""",
-    """CREATE TRIGGER record_is_never_removed BEFORE DELETE ON record
-BEGIN SELECT RAISE(ABORT, 'records are never removed'); END""",
-    """CREATE TRIGGER record_follows_the_last BEFORE INSERT ON record
-WHEN NEW.height IS NOT (SELECT coalesce(max(height) + 1, 0) FROM record)
-BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
-)
-_SIDE_LAYOUT = (
-    "CREATE TABLE side (height INTEGER PRIMARY KEY, body BLOB NOT NULL)",
-    "CREATE TABLE deleted (height INTEGER PRIMARY KEY, deletion INTEGER NOT NULL)",
-)
+__all__ = ["Store"]
 
 
 class Store:
@@ -117,27 +78,7 @@ class Store:
     @classmethod
     def create(cls, path: Path) -> Store:
         """Create an empty log, for `assent init` or `assent recover`. Raise StateError if the file exists."""
-        temporary = path.with_name(f".{path.name}.{os.getpid()}.new")
-        try:
-            remove_with_logs(temporary)
-            os.close(os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
-            with closing(connect(temporary)) as connection:
-                connection.execute("BEGIN EXCLUSIVE")
-                for statement in _LAYOUT:
-                    connection.execute(statement)
-                connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
-                connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
-                connection.execute("COMMIT")
-            if not path.exists():
-                Witness.beside(path).unlink(missing_ok=True)
-            # Move by hard link, which fails rather than overwrite an existing log.
-            move(temporary, path, replace=False)
-        except FileExistsError:
-            raise StateError(f"{path}: already exists; nothing was changed", code="file-exists") from None
-        except (OSError, sqlite3.Error) as error:
-            raise StateError(f"{path}: cannot create the database ({error})", code="not-writable") from None
-        finally:
-            remove_with_logs(temporary)
+        create_database(path)
         return cls.open(path)
 
     @classmethod
@@ -152,30 +93,7 @@ class Store:
         Raise StateError if the file is missing (never treated as empty), accessible to other users, in use,
         damaged, altered, or has a newer schema.
         """
-        if not path.exists():
-            raise StateError(
-                f"{path}: the database is missing; restore it, or run `assent recover`",
-                code="database-missing",
-            )
-        check_private_file(path)
-        connection = connect(path)
-        try:
-            prepare(connection)
-            version = _checked_version(path, connection, migrations)
-            _claim(path, connection)
-            if version < SCHEMA_VERSION:
-                from cluster.io.storage.migrating import migrate
-
-                migrate(path, connection, version, SCHEMA_VERSION, migrations)
-            _check_layout(path, connection)
-            witness = Witness(path)
-        except (sqlite3.Error, UnicodeError) as error:
-            # Corrupt bytes can end up in SQLite's error messages, which Python then fails to decode.
-            connection.close()
-            raise _unreadable(path, error) from None
-        except BaseException:
-            connection.close()
-            raise
+        connection, witness, version = open_database(path, migrations)
         try:
             witnessed = witness.read() if version >= SCHEMA_VERSION else Head()
             verification = verified(path, connection, witnessed, known or Head())
@@ -185,7 +103,7 @@ class Store:
             witness.close()
             connection.close()
             if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
-                raise _unreadable(path, error) from None
+                raise unreadable(path, error) from None
             raise
         return cls(path, connection, witness, verification)
 
@@ -218,9 +136,7 @@ class Store:
             self._connection.execute("BEGIN IMMEDIATE")
             self._connection.executemany("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)", rows)
             if has_side:
-                if not side_layout(self._connection):
-                    for statement in (*_SIDE_LAYOUT, f"PRAGMA user_version = {SIDE_SCHEMA}"):
-                        self._connection.execute(statement)
+                add_side_layout(self._connection)
                 side_table.write(self._connection, records, self.height)
             self._connection.execute("COMMIT")
             self._witness.write(head)
@@ -351,108 +267,3 @@ class Store:
             head = Head(head.height + 1, record_hash(prev, head.height, record))
             rows.append((head.height - 1, record.wallet_id, record.kind, record.body, prev, head.hash))
         return head, rows
-
-
-def connect(path: Path) -> sqlite3.Connection:
-    """Connect to an existing database with size limits set. The file is never created."""
-    connection = sqlite3.connect(
-        f"{path.absolute().as_uri()}?mode=rw", uri=True, isolation_level=None, timeout=0
-    )
-    connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_BODY_BYTES + 64 * 1024)
-    connection.setlimit(sqlite3.SQLITE_LIMIT_ATTACHED, 0)
-    return connection
-
-
-def prepare(connection: sqlite3.Connection) -> None:
-    """Set the pragmas needed before the first read: distrust the file's schema, lock exclusively, and sync fully."""
-    for statement in (
-        "PRAGMA trusted_schema = OFF",
-        "PRAGMA cell_size_check = ON",
-        "PRAGMA foreign_keys = ON",
-        "PRAGMA recursive_triggers = ON",
-        "PRAGMA locking_mode = EXCLUSIVE",
-        "PRAGMA synchronous = FULL",
-        "PRAGMA fullfsync = ON",
-        "PRAGMA checkpoint_fullfsync = ON",
-        "PRAGMA temp_store = MEMORY",
-    ):
-        connection.execute(statement)
-
-
-def _claim(path: Path, connection: sqlite3.Connection) -> None:
-    """Enable the write-ahead log and take the exclusive lock."""
-    mode = connection.execute("PRAGMA journal_mode = WAL").fetchone()[0]
-    if mode != "wal" or connection.execute("PRAGMA synchronous").fetchone()[0] != 2:
-        raise StateError(
-            f"{path}: this file system does not support a write-ahead log; keep the data directory on a local disk",
-            code="unsupported-file-system",
-        )
-    connection.execute(f"PRAGMA wal_autocheckpoint = {LOG_PAGES}")
-    # EXCLUSIVE locking starts with the first write transaction, so run an empty one now.
-    connection.execute("BEGIN IMMEDIATE")
-    connection.execute("COMMIT")
-
-
-def _checked_version(path: Path, connection: sqlite3.Connection, migrations: Mapping[int, Migration]) -> int:
-    """Return the database's schema version. Raise StateError if the file is not ours or cannot be migrated."""
-    application_id = connection.execute("PRAGMA application_id").fetchone()[0]
-    if application_id != APPLICATION_ID:
-        raise StateError(f"{path}: not an Assent database", code="not-a-database")
-    version = int(connection.execute("PRAGMA user_version").fetchone()[0])
-    if version > SIDE_SCHEMA:
-        raise StateError(
-            f"{path}: has schema {version}, but this program reads up to schema {SIDE_SCHEMA}; use a newer program",
-            code="unsupported-version",
-        )
-    if any(older not in migrations for older in range(version, SCHEMA_VERSION)):
-        raise StateError(
-            f"{path}: has schema {version}, but this program reads schema {SCHEMA_VERSION} only",
-            code="unsupported-version",
-        )
-    return version
-
-
-def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
-    """Raise StateError if a table, trigger or view was added or changed, since that could change a query's meaning."""
-    if not layout_is_ours(connection):
-        raise StateError(
-            f"{path}: the tables do not match schema {SCHEMA_VERSION}; the database was altered",
-            code="database-altered",
-        )
-
-
-def side_layout(connection: sqlite3.Connection) -> tuple[str, ...]:
-    """Return the tables for side data that the database's schema has."""
-    return _SIDE_LAYOUT if connection.execute("PRAGMA user_version").fetchone()[0] == SIDE_SCHEMA else ()
-
-
-def layout_is_ours(connection: sqlite3.Connection) -> bool:
-    """Return True if the database has exactly the tables and triggers of the current schema."""
-    found = {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")}
-    return found == {*_LAYOUT, *side_layout(connection)}
-
-
-def record_table_is_ours(connection: sqlite3.Connection) -> bool:
-    """Return True if the record table is unaltered and there is no other table or view. Triggers are ignored.
-
-    Rows may be read only in that case. Otherwise a read could run an attacker's query, which might never
-    finish.
-    """
-    query = "SELECT sql FROM sqlite_master WHERE type <> 'trigger' LIMIT 64"
-    return [row[0] for row in connection.execute(query)] == [_LAYOUT[0], *side_layout(connection)]
-
-
-def _unreadable(path: Path, error: Exception) -> StateError:
-    code = getattr(error, "sqlite_errorname", "") or ""
-    if code.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
-        return StateError(f"{path}: another process has this database open", code="datadir-in-use")
-    if code.startswith(("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
-        return StateError(
-            f"{path}: cannot access the database ({error}); check the disk and its permissions",
-            code="disk-error",
-        )
-    reason = "it contains invalid text" if isinstance(error, UnicodeError) else error
-    return StateError(
-        f"{path}: the database is damaged ({reason}); restore a copy, or run `assent recover`",
-        code="database-damaged",
-    )

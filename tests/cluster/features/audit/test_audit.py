@@ -18,7 +18,8 @@ from cluster.features.audit import Run
 from cluster.features.audit.budget_model import Spend, at_most, part_of, places
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.reading import read_chain
-from cluster.io.storage.store import APPLICATION_ID, SCHEMA_VERSION, Store
+from cluster.io.storage.schema import APPLICATION_ID, SCHEMA_VERSION
+from cluster.io.storage.store import Store
 from cluster.protocol.messages.transcripts import TRANSCRIPT_HEAD
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Record

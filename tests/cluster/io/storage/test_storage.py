@@ -16,8 +16,9 @@ from worlds.call_counts import at_most_calls
 from worlds.codes import has_code
 
 from cluster.errors import StateError, StorageFault
-from cluster.io.storage import store as module
-from cluster.io.storage.store import MAX_BODY_BYTES, Store
+from cluster.io.storage import database, schema
+from cluster.io.storage.schema import MAX_BODY_BYTES
+from cluster.io.storage.store import Store
 from cluster.protocol.records.log import GENESIS, Head, Record
 
 WALLET = b"w" * 32
@@ -92,11 +93,11 @@ def test_settings_are_in_force(path: Path) -> None:
 
 def test_the_log_is_used_again_before_it_grows_long(path):
     with Store.create(path) as store:
-        for record in records(4 * module.LOG_PAGES):
+        for record in records(4 * database.LOG_PAGES):
             store.append([record])
-        assert path.with_name(path.name + "-wal").stat().st_size < 2 * module.LOG_PAGES * 4096
+        assert path.with_name(path.name + "-wal").stat().st_size < 2 * database.LOG_PAGES * 4096
     with Store.open(path) as store:
-        assert list(store.read()) == records(4 * module.LOG_PAGES)
+        assert list(store.read()) == records(4 * database.LOG_PAGES)
 
 
 def test_absent_is_not_empty(path: Path) -> None:
@@ -121,7 +122,7 @@ def test_an_interrupted_create_leaves_no_chain_and_is_repeated(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(module, "move", stop)
+        patch.setattr(database, "move", stop)
         with pytest.raises(KeyboardInterrupt):
             Store.create(path)
     assert not path.exists()
@@ -337,7 +338,7 @@ def test_a_newer_schema_is_refused_with_both_versions(filled: Path, raw: sqlite3
 def old_database(path: Path) -> None:
     """A made-up schema 0: the same table under another name."""
     connection = sqlite3.connect(path, isolation_level=None)
-    connection.execute(f"PRAGMA application_id = {module.APPLICATION_ID}")
+    connection.execute(f"PRAGMA application_id = {schema.APPLICATION_ID}")
     connection.execute("CREATE TABLE old (height INTEGER PRIMARY KEY, wallet_id, kind, body)")
     connection.executemany(
         "INSERT INTO old VALUES (?, ?, ?, ?)",
@@ -350,7 +351,7 @@ def old_database(path: Path) -> None:
 def from_0_to_1(connection: sqlite3.Connection) -> None:
     rows = connection.execute("SELECT height, wallet_id, kind, body FROM old ORDER BY height").fetchall()
     connection.execute("DROP TABLE old")
-    for statement in module._LAYOUT:
+    for statement in schema._LAYOUT:
         connection.execute(statement)
     head = Head()
     for height, wallet_id, kind, body in rows:

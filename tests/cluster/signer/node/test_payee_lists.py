@@ -9,7 +9,7 @@ from worlds.changing import HOUR_MS, ChangingWorld
 from worlds.spends import STRANGER, payment
 
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.storage.store import MAX_BODY_BYTES
+from cluster.io.storage.schema import MAX_BODY_BYTES
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.changes import ChangeListsProposed
 from cluster.protocol.records.journal import PolicyListsRecord

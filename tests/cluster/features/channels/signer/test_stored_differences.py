@@ -17,7 +17,8 @@ from cluster.features.channels.host import records as host_records
 from cluster.features.channels.host.records import HostRecords, Reached, Stored
 from cluster.features.channels.protocol import orders
 from cluster.features.channels.signer import following
-from cluster.io.storage.store import MAX_BODY_BYTES, Store
+from cluster.io.storage.schema import MAX_BODY_BYTES
+from cluster.io.storage.store import Store
 from cluster.protocol.records import channel_events, channel_pieces
 from cluster.protocol.records.channel_events import EventRecords
 from cluster.protocol.records.table import note, read
