@@ -6,9 +6,9 @@ from worlds.channel_log import tag_of
 from worlds.full_wallet import BIG, FullWallet
 
 from lightning.book import MAX_BITS
-from lightning.log import handover, validator
+from lightning.log import handover, sizes, validator
 from lightning.log import state as states
-from lightning.log.certificates import check_certified, state_hash
+from lightning.log.certificates import check_certified, sign_ack, state_hash
 from lightning.log.paying import free_places
 from lightning.log.state import State
 from lightning.log.steps import Entry, NamedSigners, Resume
@@ -63,7 +63,8 @@ def test_the_payments_of_all_full_channels_leave_places_for_others(world, rules,
     assert free_places(State(5, rules, payments=world.full.payments[:held])) == free
 
 
-def test_the_largest_resume_fits_an_entry(world):
+def largest_resume(world):
+    """Return the new members, the state that they take over, and their first entry."""
     old, ids = world.group, [channel.id for channel in world.full.channels]
     new = replace(old, epoch=b"e" * 32, sharings=(old,))
     state = replace(world.full, epoch=new.epoch, retiring=b"", handed_at=BIG)
@@ -75,5 +76,32 @@ def test_the_largest_resume_fits_an_entry(world):
         tuple(handover.sign_retirement(old, state, m.index, ids, m.sign) for m in world.members),
         tuple((key, NamedSigners(world.everyone, lock)) for key in ids),
     )
-    entry = decode(encode(Entry(BIG + 1, world.certified(state).certificate, (step,))), Entry)
-    assert validator.apply(new, state, entry).retiring is None
+    return new, state, Entry(BIG + 1, world.certified(state).certificate, (step,))
+
+
+def test_the_largest_resume_fits_an_entry(world):
+    new, state, entry = largest_resume(world)
+    assert validator.apply(new, state, decode(encode(entry), Entry)).retiring is None
+
+
+@pytest.mark.parametrize("has_rule", [True, False])
+@pytest.mark.parametrize("padded", ["certificate", "resume"])
+def test_a_member_that_lists_invented_channels_makes_no_entry_too_large(world, padded, has_rule, monkeypatch):
+    if not has_rule:
+        monkeypatch.setattr(sizes, "MAX_CHANNELS", 2**20)
+    new, state, entry = largest_resume(world)
+    invented, sign = [number.to_bytes(32) for number in range(7_000)], world.members[0].sign
+    acks, retirements = entry.certificate.acks[1:], entry.steps[0].retirements[1:]
+    # Like the host, use the hostile member's statement if it passes its check.
+    if padded == "resume":
+        retirement = handover.sign_retirement(world.group, state, 0, invented, sign)
+        if tag_of(handover.check_retirement, world.group, state, retirement) is None:
+            retirements = retirement, *retirements
+    else:
+        ack = sign_ack(world.group, Entry(BIG, None), state, 0, bytes(32), invented, sign)
+        if tag_of(check_certified, new, state, replace(entry.certificate, acks=(ack, *acks))) is None:
+            acks = ack, *acks
+    step = replace(entry.steps[0], retirements=retirements)
+    entry = Entry(entry.height, replace(entry.certificate, acks=acks), (step,))
+    assert (len(encode(entry)) <= validator.MAX_ENTRY_BYTES) == has_rule
+    assert tag_of(validator.apply, new, state, entry) == (None if has_rule else Tag.LOG_STEP)

@@ -23,7 +23,8 @@ from cluster.features.channels.protocol.transfer import (
     Source,
 )
 from cluster.features.channels.signer.batches import MAX_REPLY_BYTES
-from lightning.log.pieces import head_of
+from cluster.protocol.messages.kinds import KINDS, Kind
+from lightning.log.pieces import MAX_PIECES, head_of
 from lightning.log.state import Channel, State
 from lightning.log.tags import Tag
 from lightning.values import decode, encode
@@ -64,7 +65,24 @@ def test_128_full_channels_of_7_members_travel_in_messages_that_fit(world):
     newest = world.certified(world.full)
     messages = sent(world, Sender(), newest, State())
     assert max(map(len, messages)) < MAX_REPLY_BYTES and sum(map(len, messages)) < 1.2 * len(encode(newest))
-    assert len(encode(replace(world.full, channels=()))) > MAX_REPLY_BYTES, "`accepted` needs pieces too"
+
+
+@pytest.mark.parametrize("removed", [None, "WHOLE_BYTES", "PIECES_BYTES", "channels", "accepted", "payments"])
+def test_peers_that_fill_every_channel_make_no_message_too_large_for_a_sleeper(world, removed, monkeypatch):
+    """Without a limit, or with one kind of piece in the head, a message of the catch-up cannot be sent."""
+
+    def larger_head(state):
+        head = head_of(state)
+        return replace(head, shared=replace(head.shared, **{removed: getattr(state, removed)}))
+
+    if removed in ("WHOLE_BYTES", "PIECES_BYTES"):
+        monkeypatch.setattr(transfer, removed, 2**40)
+    elif removed:
+        monkeypatch.setattr(transfer, "head_of", larger_head)
+    sender, newest = Sender(), world.certified(world.full)
+    everything = AskPieces(newest.certificate.state_hash, places=tuple(range(MAX_PIECES)))
+    messages = sender.offer("to", newest, 0), *sender.answer("to", everything, newest, 0)
+    assert all(len(encode(each)) < KINDS[Kind.CHANNEL_ORDERS].cap for each in messages) == (removed is None)
 
 
 def test_a_receiver_gets_only_what_it_lacks_and_later_changes_with_the_head(world):
