@@ -47,6 +47,11 @@ class EventRecords:
         self._older_nonces: dict[bytes, int] = {}
         """Before version 4 of the rules: by channel, the record that names the last exit lock with a nonce."""
 
+    @property
+    def state(self) -> State:
+        """The certified state that a start would find."""
+        return self._state
+
     def write(self, event: Stored, nonces: Nonces, at_ms: int) -> list[ChannelRecord]:
         """Return the records of the next event, for one commit. `nonces` are those of the member's promises."""
         records: list[ChannelRecord]

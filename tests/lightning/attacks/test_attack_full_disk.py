@@ -14,14 +14,15 @@ from cluster.features.channels.admin.facts import channel_wallets
 from cluster.features.channels.host import probes
 from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
 from cluster.features.channels.protocol.abilities import abilities_of
-from cluster.features.channels.protocol.orders import AskPreimage, Opening, ShowRevocation
+from cluster.features.channels.protocol.orders import AskPreimage, Opening, Propose, ShowRevocation
 from cluster.features.channels.signer.disk import Disk
 from lightning.bolt3.commitment import is_marked
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving
 from lightning.values import Refusal
+from lightning.revocation import STATE_OLD
 from lightning.views import Ending
-from tests.cluster.features.channels.signer.test_member_revocations import World, proof_of
+from tests.cluster.features.channels.signer.test_member_revocations import World, exit_order, proof_of
 
 pytestmark = pytest.mark.slow
 
@@ -262,11 +263,38 @@ def test_the_htlc_is_claimed_although_a_restart_has_lost_what_was_in_memory():
     assert world.balance_sats() - before_sats > PUSH_SATS + MSAT // 1_000 - 4_000
 
 
-def test_of_endless_proofs_only_the_one_that_bars_the_exit_is_stored():
+def test_of_endless_proofs_only_the_two_that_bar_an_exit_are_stored():
     world = World().open()
     member = world.members[0]
     member.member.membership.disk, before = EXHAUSTED, len(member.seat.disk)
     for number in range(6):
         member.ask(ShowRevocation(proof_of(world, number)))
-    assert len(member.seat.disk) == before + 1
+    assert len(member.seat.disk) == before + 2
     assert member.member.membership.revocations[world.channel.id].number == 5
+
+
+@pytest.mark.parametrize("is_state_stored_later", [False, True])
+def test_a_proof_shown_on_a_state_in_memory_bars_the_exit_after_a_restart(is_state_stored_later):
+    world = World(3, 4).open()
+    member, world.everyone = world.members[3], (0, 1, 2)
+    member.member.membership.disk = EXHAUSTED
+    for _ in range(2):
+        world.be_offered(world.invoice())
+    member.catch_up(world.state, world.certificate)
+    for number in range(world.channel.ours[-1].number + 1):
+        member.ask(ShowRevocation(proof_of(world, number)))
+    if is_state_stored_later:
+        assert member.refusal(exit_order(world)) == STATE_OLD
+    member.restart()
+    assert member.refusal(exit_order(world)) == STATE_OLD
+
+
+def test_a_proof_bars_the_exit_of_an_acknowledged_commitment_after_a_restart():
+    world = World().open()
+    member = world.members[0]
+    member.ask(Propose(world.entry(world.take())))
+    member.member.membership.disk = EXHAUSTED
+    for number in (0, 1):
+        member.ask(ShowRevocation(proof_of(world, number)))
+    member.restart()
+    assert member.refusal(exit_order(world)) == STATE_OLD

@@ -36,9 +36,8 @@ from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.promises import Promises
 from lightning.log.state import ISOLATION_RULES, Accepted, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
-from lightning.log.validator import known_channel
 from lightning.notes import ChannelNote, channel_of
-from lightning.revocation import RevocationProof, is_outdated
+from lightning.revocation import RevocationProof
 from lightning.values import MAX_CHANNELS, Refusal
 
 _T = TypeVar("_T")
@@ -259,8 +258,10 @@ class Membership:
         """Return True for an event that a host can cause without end, and that fellows would show again."""
         if not isinstance(event, RevocationProof):
             return isinstance(event, PreimageOpened) and self.is_unstored
-        channel, before = known_channel(self.state, event.channel), self.revocations.get(event.channel)
-        return self.is_unstored or is_outdated(channel, event) == is_outdated(channel, before)
+        channel, before = self._records.state.channel(event.channel), self.revocations.get(event.channel)
+        # After a restart the member could open the stored state's commitment, or that of an entry on top.
+        number = channel.ours[-1].number if channel and channel.ours else 0
+        return event.number < number or (before is not None and before.number > number)
 
     def _current(self, events: set[Stored]) -> set[Stored]:
         return events & {*self.preimages_opened, *self.revocations.values()}
@@ -268,6 +269,9 @@ class Membership:
     def store_unwritten(self, turn: Turn) -> None:
         """Store all that is only in memory."""
         self.store_state(turn)
+        self._store_events(turn)
+
+    def _store_events(self, turn: Turn) -> None:
         events, self._unwritten = self._unwritten, set()
         for event in self._current(events) if events else ():
             self._write(event, turn, lambda size: None)
@@ -292,6 +296,8 @@ class Membership:
         charge(sum(len(record.payload) for record in records))
         for record in records:
             turn.store(record, self.wallet_id)
+        if isinstance(event, Certified):  # a proof in memory may bar this state's exit
+            self._store_events(turn)
 
     def check_rebuilt(self, turn: Turn) -> None:
         """Once after a start, count as restored unless the rebuilt states are the signed ones. Claims go on."""
