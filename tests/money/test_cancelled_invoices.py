@@ -14,7 +14,8 @@ from assent.phone.lightning import DeviceLightning
 from assent.service.delivery.notices import event_notice
 from cluster import errors
 from cluster.devices.greetings import Greetings
-from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Propose, Refused
+from cluster.features.channels.protocol.orders import NOT_READY, Propose, Refused
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.protocol.requests.invoice_payloads import CancelInvoice, MakeInvoice
 from lightning.invoices import read_payable
 from lightning.log.steps import Accept

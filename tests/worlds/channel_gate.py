@@ -9,7 +9,7 @@ from worlds.nested import fresh
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request
@@ -202,11 +202,13 @@ class GateWorld(PolicedWorld):
     def presign(self):
         """Take the peer's signature of our first commitment, which gives the channel its exit."""
         channel, signers = self.state.channel(self.opening.channel), self.node_names[: self.t]
-        nonces = tuple(self.order(name, orders.AskExitNonce(channel.id, 0)).nonces for name in signers)
+        nonces = tuple(
+            self.order(name, signing_orders.AskExitNonce(channel.id, 0)).nonces for name in signers
+        )
         sums = sum_nonces(sent[0] for sent in nonces)
         our_nonce = sessions.verification_nonce(self.group, channel, sums)
         offered = self.peer.commit(self.book.proven(Purpose.SECRET, 0), our_nonce, sums)
-        parts = [self.order(name, orders.Draft((), offered, nonces)).psigs[0] for name in signers]
+        parts = [self.order(name, signing_orders.Draft((), offered, nonces)).psigs[0] for name in signers]
         session = validator.check_offered(
             self.group, validator.begin(self.group, self.state, self.certificate), offered
         )

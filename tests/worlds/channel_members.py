@@ -11,10 +11,11 @@ from worlds.channel_log import PEER_SCRIPT, checked
 from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
 
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.orders import Orders, Place, Refused
+from cluster.features.channels.protocol import orders, signing_orders
+from cluster.features.channels.protocol.orders import Orders, Refused
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater
 from cluster.protocol.messages.channels import ChannelPayload
@@ -186,11 +187,13 @@ class Remote:
             self.ask(orders.CatchUp(state, certificate))
 
     def exit_nonce(self, channel):
-        reply = self.ask(orders.AskExitNonce(channel.id, channel.next_signers.exit_lock.number))
+        reply = self.ask(signing_orders.AskExitNonce(channel.id, channel.next_signers.exit_lock.number))
         return SimpleNamespace(pubnonce=reply.nonces[0])
 
     def presign(self, _channel, _session, before, offered, pubnonces):
-        return self.ask(orders.Draft(before, offered, tuple((nonce,) for nonce in pubnonces))).psigs[0]
+        return self.ask(signing_orders.Draft(before, offered, tuple((nonce,) for nonce in pubnonces))).psigs[
+            0
+        ]
 
     def release(self, channel, ours):
         return self.ask(orders.AskSecret(channel.id, ours.number)).point
@@ -235,7 +238,7 @@ class World(channel_log.World):
         return self.request(CloseChannel(self.proposal.channel, force, fee_sats), sender)
 
     def nonces(self, place, htlcs=0):
-        order = orders.AskNonces(self.proposal.channel, place, self.signers, htlcs)
+        order = signing_orders.AskNonces(self.proposal.channel, place, self.signers, htlcs)
         return tuple(self.members[i].ask(order).nonces for i in self.signers)
 
     def combine(self, session, order, tasks=()):
@@ -252,7 +255,7 @@ class World(channel_log.World):
             self.peer.hear_commitment(sign.updates),
         )
         nonces = self.nonces(Place.THEIR_COMMITMENT, len(expected.htlcs))
-        order = orders.SignCommitment(channel.id, channel.theirs[-1].number, nonces, cosigner.nonce())
+        order = signing_orders.SignCommitment(channel.id, channel.theirs[-1].number, nonces, cosigner.nonce())
         sums = sum_nonces(sent[0] for sent in nonces)
         session = sessions.their_session(
             self.group, channel, order.number, self.signers, sums, order.peer_nonce
@@ -274,7 +277,9 @@ class World(channel_log.World):
             ahead = sessions.closee_nonce(self.group, channel, self.signers, sums)
             offer = replace(offer, peer_psig=cosigner.sign(ahead, digest))
         shape = fee_sats, 0, PEER_SCRIPT, True
-        order = orders.SignClose(channel.id, *shape, nonces, offer.peer_nonce, offer.peer_psig, request)
+        order = signing_orders.SignClose(
+            channel.id, *shape, nonces, offer.peer_nonce, offer.peer_psig, request
+        )
         return order, mutual.close_session(self.group, channel, offer, self.signers, sums)
 
     def close(self, **offer):

@@ -7,7 +7,7 @@ from worlds import channel_members
 from worlds.channel_members import HOST, TIP
 from worlds.nested import fresh, scalar
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import payment_orders
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind, Propose, Request, SignedMessage
@@ -113,7 +113,7 @@ class Payers(channel_members.World):
 
     def asked(self, order, by=None, approvals=()):
         """Return the members' replies to `AskPayment`."""
-        ask = orders.AskPayment(order.request, approvals)
+        ask = payment_orders.AskPayment(order.request, approvals)
         return [self.members[i].batch(ask)[0] for i in (self.everyone if by is None else by)]
 
     def tags(self, order, by=None, approvals=()):
@@ -137,7 +137,7 @@ class Payers(channel_members.World):
     def succeed(self, *paid, fee_msat=0):
         proof = self.proof(*(End(order.payment, order.payment.msat + fee_msat, fresh()) for order in paid))
         for member in self.members:
-            member.ask(orders.ShowEnded(proof))
+            member.ask(payment_orders.ShowEnded(proof))
 
     def approval(self, order, index):
         """Propose a request as a coordinator's job does. Return the member's messages, by kind."""

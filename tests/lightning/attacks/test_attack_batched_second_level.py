@@ -6,7 +6,7 @@ from worlds.channel_chain import SATS, THEIR_DELAY, Blocks, Parties
 from worlds.channel_htlcs import HtlcWatchers, htlc
 
 from assent.demo.regtest import RegtestChain
-from cluster.features.channels.protocol.orders import AskClaimNonces
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces
 from cluster.features.channels.signer.claim_view import ClaimView
 from lightning import sightings
 from lightning.claims import ClaimTag

@@ -7,7 +7,8 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import MSAT, Unhosted
 
-from cluster.features.channels.protocol.orders import Acked, AskPreimage, Propose
+from cluster.features.channels.protocol.orders import Acked, Propose
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.exchange import Exchange
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS

@@ -14,13 +14,14 @@ from cluster.features.channels.admin.facts import channel_wallets
 from cluster.features.channels.host import probes
 from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
 from cluster.features.channels.protocol.abilities import abilities_of
-from cluster.features.channels.protocol.orders import AskPreimage, Opening, Propose, ShowRevocation
+from cluster.features.channels.protocol.orders import Opening, Propose, ShowRevocation
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.disk import Disk
 from lightning.bolt3.commitment import is_marked
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving
-from lightning.values import Refusal
 from lightning.revocation import STATE_OLD
+from lightning.values import Refusal
 from lightning.views import Ending
 from tests.cluster.features.channels.signer.test_member_revocations import World, exit_order, proof_of
 

@@ -9,7 +9,8 @@ from worlds.nested import fresh
 
 from cluster.features.channels.host import failures
 from cluster.features.channels.host.preimage_relay import PreimageRelay
-from cluster.features.channels.protocol.orders import NOT_READY, Refused, ShowPreimage
+from cluster.features.channels.protocol.orders import NOT_READY, Refused
+from cluster.features.channels.protocol.payment_orders import ShowPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.signer import payment_failures
 from lightning.bolt3 import shachain

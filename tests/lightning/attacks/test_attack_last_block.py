@@ -3,7 +3,7 @@
 import pytest
 from worlds.channel_fellows import MSAT, PUSH_SATS, Unhosted
 
-from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from lightning.log import receiving
 from lightning.preimages import unlock_preimage
 

@@ -6,7 +6,8 @@ from worlds.channel_chain import _OUR_SEED, NUMBER, OUR_DELAY, PEER_SCRIPT, Bloc
 from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc, preimage
 
 from assent.demo.regtest import RegtestChain
-from cluster.features.channels.protocol.orders import AskClaimNonces, Nonces, ShowPreimage
+from cluster.features.channels.protocol.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces
 from cluster.signer.judge.chain_report import Spent
 from lightning import claims
 from lightning.bolt3.tx import Output

@@ -4,7 +4,7 @@ import pytest
 from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 
-from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.signer.node.chain import CATCH_UP_MS, UNREQUESTED_SPEND

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.orders import Place
+from cluster.features.channels.protocol import orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.signing_orders import Place
 from lightning.bolt3 import commitment
 from lightning.book import Purpose
 from lightning.log import mutual, queries, sessions, updates, validator
@@ -229,7 +229,7 @@ class Host:
         named, index, self.link.needs_signers = channel.next_signers, channel.proposal.index, True
         nonces = self._of_signers(
             named.ids,
-            orders.AskExitNonce(channel.id, named.exit_lock.number),
+            signing_orders.AskExitNonce(channel.id, named.exit_lock.number),
             "nonces",
             lambda i: (own[i].make_exit_nonce(group, channel.id, index, named, random.randbytes(32)),),
         )
@@ -240,7 +240,7 @@ class Host:
             raise Stopped(refusal.reason) from None
         parts = self._of_signers(
             named.ids,
-            orders.Draft(before, offered, nonces),
+            signing_orders.Draft(before, offered, nonces),
             "psigs",
             lambda i: (own[i].presign(group, channel.id, session, nonces, offered.peer_psig),),
         )
@@ -278,7 +278,7 @@ class Host:
         own, about = {i: self.loot.signer(i) for i in self.loot.shares}, (self.group, channel.id, place)
         nonces = self._of_signers(
             ids,
-            orders.AskNonces(channel.id, place, ids, htlcs),
+            signing_orders.AskNonces(channel.id, place, ids, htlcs),
             "nonces",
             lambda i: own[i].nonces(
                 *about, channel.proposal.index, ids, htlcs, self.run.random.randbytes(32)
@@ -294,7 +294,7 @@ class Host:
         nonces, sums, own = self._nonces(channel, place, ids, len(built.htlcs))
         session = sessions.their_session(group, channel, number, ids, sums, nonce.pubnonce)
         funding, tasks = session.funding, [(session.htlc_path, digest) for digest in session.htlc_digests]
-        order = orders.SignCommitment(channel.id, number, nonces, nonce.pubnonce)
+        order = signing_orders.SignCommitment(channel.id, number, nonces, nonce.pubnonce)
         parts = self._of_signers(
             ids, order, "psigs", lambda i: own[i].sign(group, channel.id, place, funding, nonces, tasks)
         )
@@ -316,7 +316,7 @@ class Host:
         session = mutual.close_session(group, channel, replace(offer, peer_psig=psig), ids, sums)
         parts = self._of_signers(
             ids,
-            orders.SignClose(channel.id, 500, 0, peer.SCRIPT, True, nonces, nonce.pubnonce, psig),
+            signing_orders.SignClose(channel.id, 500, 0, peer.SCRIPT, True, nonces, nonce.pubnonce, psig),
             "psigs",
             lambda i: own[i].sign(group, channel.id, place, session.funding, nonces, (), psig),
             tells=tells,
@@ -352,7 +352,7 @@ class Host:
         """Ask members for openings until it has the preimage, and return that or None."""
         for i in members:
             if not self.loot.preimage(invoice) and (
-                reply := self.ask(i, orders.AskPreimage(invoice.payment_hash))
+                reply := self.ask(i, payment_orders.AskPreimage(invoice.payment_hash))
             ):
                 self.loot.note_opening(invoice.lock, i, reply.point)
                 self.run.note("preimage openings", f"member {i}")

@@ -5,7 +5,7 @@ from collections import defaultdict
 import msgspec
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.channels import ChannelPayload
@@ -112,10 +112,12 @@ class Liar:
             link = next(link for link in self.run.links if link.id == order.channel)
             return orders.ExitOpening(link.ours[-1][1], link.peer.point(0))
         claim, entropy = order.claim, self.random.randbytes(32)
-        if isinstance(order, orders.SignClaim):
-            return orders.ClaimParts((entropy,) * claim.inputs, entropy)
+        if isinstance(order, signing_orders.SignClaim):
+            return signing_orders.ClaimParts((entropy,) * claim.inputs, entropy)
         about = self.members.group, claim.channel, b"", b""
-        return orders.Nonces(self.loot.signer(me).claim_nonces(*about, order.signers, claim.inputs, entropy))
+        return signing_orders.Nonces(
+            self.loot.signer(me).claim_nonces(*about, order.signers, claim.inputs, entropy)
+        )
 
     def _send(self, sender, to, *items):
         members, names = self.members, self.members.node_names

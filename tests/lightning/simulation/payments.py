@@ -6,7 +6,7 @@ from typing import NamedTuple
 from worlds.channel_members import HOST
 from worlds.paying_members import node_key
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import payment_orders
 from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.channels import ChannelPayload
@@ -62,7 +62,7 @@ def approve(run, msat=None, invoice=None):
     run.outside.orders[payment.id] = Order(payment_hash, msat, MAX_FEE_MSAT)
     verdicts = [sign_payment_verdict(group, payment, i, members.signer(i)) for i in run.loot.shares]
     for i in dict.fromkeys((*host.circle, *members.honest)):
-        if len(verdicts) < group.w and (reply := host.ask(i, orders.AskPayment(request))):
+        if len(verdicts) < group.w and (reply := host.ask(i, payment_orders.AskPayment(request))):
             verdicts.append(reply.verdict)
     if len(verdicts) < group.w:
         raise Stopped("too few members approve the payment")

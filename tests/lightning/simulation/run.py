@@ -7,7 +7,7 @@ from collections import Counter
 from copy import deepcopy
 from random import Random
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import payment_orders
 from tests.lightning.simulation import peer
 from tests.lightning.simulation.chain import Chain
 from tests.lightning.simulation.host import Host
@@ -198,7 +198,7 @@ class Run:
     def _give_preimages(self):
         for preimage in filter(None, map(self.loot.preimage, self.loot.invoices)):
             for i in self.members.honest:
-                self.host.ask(i, orders.ShowPreimage(preimage), tells=False)
+                self.host.ask(i, payment_orders.ShowPreimage(preimage), tells=False)
 
     def _next_duty(self, thief):
         """Return the next tip at which the design gives the members a duty, if nothing else happens."""

@@ -11,7 +11,7 @@ import wallycore
 from worlds.spends import RESCUE
 
 from chain.source import ChainTx
-from cluster.features.channels.protocol.orders import PaymentJudged
+from cluster.features.channels.protocol.payment_orders import PaymentJudged
 from cluster.protocol.messages.codec import header_of, open_message
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.channel_payments import PaymentBooked

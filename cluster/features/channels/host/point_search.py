@@ -12,7 +12,8 @@ from functools import partial
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import MAX_ALIKE, AskClaimNonces, Nonces
+from cluster.features.channels.protocol.orders import MAX_ALIKE
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces
 from lightning.book import BookHeader
 from lightning.values import Refusal
 from lightning.views import ChannelView, Claim, ClaimKind

@@ -12,7 +12,8 @@ from functools import partial
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.rounds import Answers
-from cluster.features.channels.protocol.orders import MAX_ORDERS, AskPreimage, Opening, ShowPreimage
+from cluster.features.channels.protocol.orders import MAX_ORDERS, Opening
+from cluster.features.channels.protocol.payment_orders import AskPreimage, ShowPreimage
 from lightning.log.commitments import point_of_secret
 from lightning.log.state import InvoiceLock
 from lightning.preimages import hash_of, unlock_preimage

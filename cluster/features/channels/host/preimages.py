@@ -10,7 +10,8 @@ from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import AskPreimage, Opening
+from cluster.features.channels.protocol.orders import Opening
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from lightning.group import Group
 from lightning.log.state import InvoiceLock, State
 from lightning.log.steps import Preimage

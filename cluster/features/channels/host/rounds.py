@@ -18,7 +18,6 @@ from cluster.features.channels.protocol.orders import (
     BEHIND,
     NOT_READY,
     TOO_MANY,
-    AskNonces,
     CatchUp,
     Certified,
     Order,
@@ -26,6 +25,7 @@ from cluster.features.channels.protocol.orders import (
     Reply,
 )
 from cluster.features.channels.protocol.pieces import AskPieces
+from cluster.features.channels.protocol.signing_orders import AskNonces
 from cluster.features.channels.protocol.transfer import Sender
 from lightning.group import Group
 from lightning.values import Refusal

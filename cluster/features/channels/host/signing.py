@@ -10,14 +10,12 @@ from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.peers import SignerNonces
 from cluster.features.channels.host.rounds import Answers
 from cluster.features.channels.host.troubles import Trouble, Violation, blaming_peer
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.orders import AskSecret, Opening, Order
+from cluster.features.channels.protocol.signing_orders import (
     AskExitNonce,
     AskNonces,
-    AskSecret,
     Draft,
     Nonces,
-    Opening,
-    Order,
     Parts,
     Place,
     SignCommitment,

@@ -12,15 +12,8 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from typing import NamedTuple
 
-from cluster.features.channels.protocol.orders import (
-    AskClaimNonces,
-    ClaimParts,
-    Nonces,
-    Order,
-    Publish,
-    Reply,
-    SignClaim,
-)
+from cluster.features.channels.protocol.orders import Order, Publish, Reply
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, ClaimParts, Nonces, SignClaim
 from frost.errors import InvalidContributionError
 from frost.keys import ThresholdKey
 from lightning.claims import ClaimTx

@@ -6,7 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.features.channels.protocol.orders import AskClaimNonces, AskExit, Reply, SignClaim
+from cluster.features.channels.protocol.orders import AskExit, Reply
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, SignClaim
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.openings import SignedOpenings
 from lightning.log.steps import Certificate, Entry

@@ -1,11 +1,11 @@
 """What a host asks of the members of a channel wallet, and their replies.
 
 A message holds several orders. A member carries them out in order, and sends one reply for each.
+`Order` and `Reply` list them all. Those about the log, verdicts and exits are defined here.
 """
 
 from __future__ import annotations
 
-from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta
@@ -19,55 +19,52 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
+from cluster.features.channels.protocol.payment_orders import UNDECIDED as UNDECIDED
+from cluster.features.channels.protocol.payment_orders import (
+    AskLapsed,
+    AskPayment,
+    AskPreimage,
+    PaymentJudged,
+    ShowEnded,
+    ShowPreimage,
+)
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.signing_orders import (
+    AskClaimNonces,
+    AskExitNonce,
+    AskNonces,
+    ClaimParts,
+    Draft,
+    Nonces,
+    Parts,
+    SignClaim,
+    SignClose,
+    SignCommitment,
+)
+from cluster.features.channels.protocol.signing_orders import Place as Place
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import OurCommitment, Proposal, State
 from lightning.log.steps import (
     Ack,
     Certificate,
-    CertifiedEntry,
     Entry,
-    Offered,
-    PaymentVerdict,
-    Steps,
     Verdict,
 )
 from lightning.revocation import RevocationProof
 from lightning.values import (
-    MAX_HTLCS,
     MAX_MEMBERS,
-    U32,
     U63,
     Bytes32,
     Bytes33,
-    Bytes66,
-    Members,
     RawTx,
-    Sats,
-    Script,
     Text,
     Value,
 )
-from lightning.views import MAX_FEE_COINS, Claim
 
 MAX_ORDERS = 128
 
 MAX_ALIKE = 8
 """The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
-
-PubNonces = Annotated[tuple[Bytes66, ...], Meta(min_length=1, max_length=1 + 2 * MAX_HTLCS)]
-"""One signer's nonces. For a commitment: the funding nonce, then one for each HTLC output."""
-
-SignerNonces = Annotated[tuple[PubNonces, ...], Meta(min_length=2, max_length=MAX_MEMBERS)]
-"""The nonces of all signers, in the order of their indexes."""
-
-
-class Place(StrEnum):
-    """What a funding nonce is for. A member holds one for each place of a channel, besides its exit nonce."""
-
-    THEIR_COMMITMENT = "their-commitment"
-    CLOSEE = "closee"
-    CLOSER = "closer"
 
 
 class AskLog(Value, frozen=True, tag="ask-log"):
@@ -117,44 +114,11 @@ class AskAbandon(Value, frozen=True, tag="ask-abandon"):
     channel: Bytes32
 
 
-class AskExitNonce(Value, frozen=True, tag="ask-exit-nonce"):
-    """Asks for the public nonce that the member made for this exit lock. Answered by `Nonces`; it makes none."""
-
-    channel: Bytes32
-    lock: U63
-
-
-class Draft(Value, frozen=True, tag="draft"):
-    """Asks for a part of the pre-signature of a `take` that follows the steps `before`. Answered by `Parts`."""
-
-    before: Steps
-    offered: Offered
-    nonces: SignerNonces
-
-
 class AskSecret(Value, frozen=True, tag="ask-secret"):
     """Asks for an opening of the secret of our revoked commitment `number`. Answered by `Opening`."""
 
     channel: Bytes32
     number: U63
-
-
-class AskNonces(Value, frozen=True, tag="ask-nonces"):
-    """Asks for fresh nonces, which replace those of this place. Answered by `Nonces`."""
-
-    channel: Bytes32
-    place: Place
-    signers: Members
-    htlcs: Annotated[int, Meta(ge=0, le=2 * MAX_HTLCS)] = 0
-
-
-class SignCommitment(Value, frozen=True, tag="sign-commitment"):
-    """Asks to sign the peer's newest commitment in the certified state. Answered by `Parts`."""
-
-    channel: Bytes32
-    number: U63
-    nonces: SignerNonces
-    peer_nonce: Bytes66
 
 
 class AskClose(Value, frozen=True, tag="ask-close"):
@@ -165,24 +129,6 @@ class AskClose(Value, frozen=True, tag="ask-close"):
 
     channel: Bytes32
     request: SignedMessage
-
-
-class SignClose(Value, frozen=True, tag="sign-close"):
-    """Asks to sign a mutual close. Answered by `Parts`.
-
-    The peer's offer comes with `peer_psig`, and the peer pays the fee. Ours comes with the client's `request`,
-    unless the member's certified state shows that the channel must close.
-    """
-
-    channel: Bytes32
-    fee_sats: Sats
-    locktime: U32
-    their_script: Script
-    has_their_output: bool
-    nonces: SignerNonces
-    peer_nonce: Bytes66
-    peer_psig: Bytes32 | None = None
-    request: SignedMessage | None = None
 
 
 class AskExit(Value, frozen=True, tag="ask-exit"):
@@ -197,59 +143,11 @@ class AskExit(Value, frozen=True, tag="ask-exit"):
     entry: Entry | None = None
 
 
-class AskClaimNonces(Value, frozen=True, tag="ask-claim-nonces"):
-    """Answered by `Nonces`, one for each input, if the member finds the same duty by its own view."""
-
-    claim: Claim
-    signers: Members
-
-
-class SignClaim(Value, frozen=True, tag="sign-claim"):
-    """Answered by `ClaimParts`."""
-
-    claim: Claim
-    nonces: SignerNonces
-
-
 class Publish(Value, frozen=True, tag="publish"):
     """A signed spend of the funding coin, or a signed claim, to verify, store and broadcast. Answered by `Done`."""
 
     channel: Bytes32
     tx: RawTx
-
-
-class AskPayment(Value, frozen=True, tag="ask-payment"):
-    """Asks a member to judge and book the client's `request` to pay an invoice. Answered by `PaymentJudged`.
-
-    A member whose policy has conditions on the quorum needs `approvals`, the quorum's signed `Verdict` messages.
-    """
-
-    request: SignedMessage
-    approvals: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_MEMBERS)] = ()
-
-
-class AskLapsed(Value, frozen=True, tag="ask-lapsed"):
-    """Asks for the statement `Lapsed` on a request whose `last_height` has passed. Answered by `Judged`."""
-
-    request: SignedMessage
-
-
-class ShowEnded(Value, frozen=True, tag="show-ended"):
-    """The end of payments that a member has missed, so that it can correct its budgets. Answered by `Done`."""
-
-    proof: CertifiedEntry
-
-
-class AskPreimage(Value, frozen=True, tag="ask-preimage"):
-    """Asks for an opening of the lock of an invoice that the certified state has accepted. Answered by `Opening`."""
-
-    payment_hash: Bytes32
-
-
-class ShowPreimage(Value, frozen=True, tag="show-preimage"):
-    """A preimage or a peer's revocation secret that a claim needs, and the log does not bring. Answered by `Done`."""
-
-    preimage: Bytes32
 
 
 class ShowRevocation(Value, frozen=True, tag="show-revocation"):
@@ -316,9 +214,6 @@ NOT_READY = "not-ready"
 TOO_MANY = "channel-orders-too-many"
 """The order, or its reply, needs another message."""
 
-UNDECIDED = "payment-undecided"
-"""The member's policy waits for people, a delay or the other members' approvals."""
-
 
 class Log(Value, frozen=True, tag="log"):
     """A member's newest certified state, and the entry on top of it that it has acknowledged."""
@@ -340,31 +235,6 @@ class Judged(Value, frozen=True, tag="judged"):
     """A member's approval."""
 
     verdict: Verdict
-
-
-class PaymentJudged(Value, frozen=True, tag="payment-judged"):
-    """A member's approval of a payment, which it has booked."""
-
-    verdict: PaymentVerdict
-
-
-class Nonces(Value, frozen=True, tag="nonces"):
-    """A signer's public nonces."""
-
-    nonces: PubNonces
-
-
-class Parts(Value, frozen=True, tag="parts"):
-    """A signer's partial signatures, in the order of its nonces."""
-
-    psigs: Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=1 + 2 * MAX_HTLCS)]
-
-
-class ClaimParts(Value, frozen=True, tag="claim-parts"):
-    """A signer's partial signature for each input, and an encoding of the transaction that it built."""
-
-    psigs: Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=MAX_HTLCS + MAX_FEE_COINS)]
-    built: RawTx
 
 
 class Opening(Value, frozen=True, tag="opening"):

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.features.channels.protocol import handover, hosts, orders
+from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.orders import (
     MAX_ALIKE,
     MAX_ORDERS,
@@ -28,7 +28,12 @@ from lightning.values import Refusal, Value, decode, encode
 INVALID = "channel-order-invalid"
 NOT_A_MEMBER = "channel-wallet-unknown"
 
-_PER_PAYMENT = orders.AskPayment | orders.AskLapsed | orders.AskPreimage | orders.ShowPreimage
+_PER_PAYMENT = (
+    payment_orders.AskPayment
+    | payment_orders.AskLapsed
+    | payment_orders.AskPreimage
+    | payment_orders.ShowPreimage
+)
 """The orders that come in batches. Each causes little work, and only `MAX_ORDERS` bounds them."""
 
 MAX_REPLY_BYTES = KINDS[Kind.CHANNEL_REPLIES].cap - 32 * 1024
@@ -93,9 +98,15 @@ def _channel_of(order: Order) -> bytes:
     match order:
         case orders.AskLog() | orders.CatchUp() | orders.Propose() | orders.Certified():
             return b""
-        case AskPieces() | Pieces() | orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
+        case (
+            AskPieces()
+            | Pieces()
+            | payment_orders.AskPayment()
+            | payment_orders.AskLapsed()
+            | payment_orders.ShowEnded()
+        ):
             return b""
-        case orders.AskPreimage() | orders.ShowPreimage() | orders.TryProposal():
+        case payment_orders.AskPreimage() | payment_orders.ShowPreimage() | orders.TryProposal():
             return b""
         case handover.AskHandover() | handover.AskRetirements() | handover.ShowPastHtlcs():
             return b""
@@ -105,9 +116,9 @@ def _channel_of(order: Order) -> bytes:
             return order.proposal.channel
         case orders.ShowRevocation():
             return order.proof.channel
-        case orders.Draft():
+        case signing_orders.Draft():
             return order.offered.channel
-        case orders.AskClaimNonces() | orders.SignClaim():
+        case signing_orders.AskClaimNonces() | signing_orders.SignClaim():
             return order.claim.channel
         case _:
             return order.channel

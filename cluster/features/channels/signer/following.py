@@ -13,11 +13,11 @@ from cluster.features.channels.protocol.orders import (
     Certified,
     Done,
     Log,
-    Place,
     Propose,
     Reply,
 )
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.protocol.transfer import Receiver, Source, travels_whole
 from cluster.features.channels.signer.continuity import RECORDS_LOST
 from cluster.features.channels.signer.membership import Membership

@@ -7,9 +7,10 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.orders import AskNonces, Draft, Order, Reply, SignCommitment
+from cluster.features.channels.protocol.orders import Order, Reply
 from cluster.features.channels.protocol.reports import Replies, Report
 from cluster.features.channels.protocol.revisions import encode_for
+from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
 from cluster.features.channels.signer.backups import backup_items
 from cluster.features.channels.signer.batches import answer_batch, refuse_stranger

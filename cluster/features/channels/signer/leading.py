@@ -12,14 +12,8 @@ from functools import partial
 from cluster.features.channels.protocol.claims import REPORT_LIFE_MS, ClaimLeader, output_of
 from cluster.features.channels.protocol.exchange import Answer, Ask, Summary
 from cluster.features.channels.protocol.exits import complete_exit, latest_take
-from cluster.features.channels.protocol.orders import (
-    AskClaimNonces,
-    AskExit,
-    ExitOpening,
-    Order,
-    Publish,
-    SignClaim,
-)
+from cluster.features.channels.protocol.orders import AskExit, ExitOpening, Order, Publish
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, SignClaim
 from cluster.features.channels.signer.batches import reply_to
 from cluster.features.channels.signer.fellows import Fellow, Fellows
 from cluster.features.channels.signer.member import Member

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import hosts, orders
+from cluster.features.channels.protocol import hosts, orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
 from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
@@ -69,11 +69,11 @@ _OfAnyCoordinator = (
     | AskPieces
     | Pieces
     | orders.AskExit
-    | orders.AskPreimage
-    | orders.AskClaimNonces
-    | orders.SignClaim
+    | payment_orders.AskPreimage
+    | signing_orders.AskClaimNonces
+    | signing_orders.SignClaim
     | orders.Publish
-    | orders.ShowPreimage
+    | payment_orders.ShowPreimage
     | orders.ShowRevocation
 )
 """What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
@@ -82,8 +82,8 @@ _NeedingRoom = (
     orders.AskVerdict
     | orders.TryProposal
     | orders.AskAbandon
-    | orders.AskPayment
-    | orders.AskLapsed
+    | payment_orders.AskPayment
+    | payment_orders.AskLapsed
     | hosts.KeepNotes
     | hosts.KeepAliases
     | ShowPastHtlcs
@@ -91,12 +91,12 @@ _NeedingRoom = (
 """What makes a member store or promise something new, besides an entry."""
 
 _ForSigner = (
-    orders.AskExitNonce
-    | orders.Draft
+    signing_orders.AskExitNonce
+    | signing_orders.Draft
     | orders.AskSecret
-    | orders.AskNonces
-    | orders.SignCommitment
-    | orders.SignClose
+    | signing_orders.AskNonces
+    | signing_orders.SignCommitment
+    | signing_orders.SignClose
 )
 
 
@@ -285,11 +285,11 @@ class Member:
                 return self.judging.ask_verdict(order, turn, check)
             case orders.AskAbandon():
                 return self.judging.ask_abandon(order, turn)
-            case orders.AskPayment():
+            case payment_orders.AskPayment():
                 return self.payments.ask_payment(order, turn)
-            case orders.AskLapsed():
+            case payment_orders.AskLapsed():
                 return self.payments.ask_lapsed(order)
-            case orders.ShowEnded():
+            case payment_orders.ShowEnded():
                 return self.payments.ends.show(order, turn)
             case orders.AskClose():
                 self.judging.check_close(order.channel, order.request, turn, force=False)
@@ -301,17 +301,17 @@ class Member:
 
     def _sign(self, order: _ForSigner, turn: Turn) -> Reply:
         match order:
-            case orders.AskExitNonce():
+            case signing_orders.AskExitNonce():
                 return self.signer.exit_nonce(order)
-            case orders.Draft():
+            case signing_orders.Draft():
                 return self.signer.draft(order)
             case orders.AskSecret():
                 return self.signer.secret(order)
-            case orders.AskNonces():
+            case signing_orders.AskNonces():
                 return self.signer.nonces(order, turn)
-            case orders.SignCommitment():
+            case signing_orders.SignCommitment():
                 return self.signer.commitment(order)
-            case orders.SignClose():
+            case signing_orders.SignClose():
                 return self._sign_close(order, turn)
 
     def _obey_anybody(self, coordinator: bytes, order: _OfAnyCoordinator, turn: Turn) -> Reply:
@@ -320,15 +320,15 @@ class Member:
                 return self.follower.pass_state(coordinator, order, turn)
             case orders.AskExit():
                 return self._exit(order, turn)
-            case orders.AskPreimage():
+            case payment_orders.AskPreimage():
                 return self.preimages.open(order, turn)
-            case orders.AskClaimNonces():
+            case signing_orders.AskClaimNonces():
                 return self.claiming.ask_nonces(order, coordinator, turn)
-            case orders.SignClaim():
+            case signing_orders.SignClaim():
                 return self.claiming.sign(order, coordinator)
             case orders.Publish():
                 return self.claiming.publish(order, turn)
-            case orders.ShowPreimage():
+            case payment_orders.ShowPreimage():
                 return self.claiming.show_preimage(order, turn)
             case orders.ShowRevocation():
                 keep_proof(self.membership, order.proof, turn)
@@ -345,7 +345,7 @@ class Member:
     def _is_host_suspended(self) -> bool:
         return any(map(self.hosts.is_host, self._judge.suspensions.keys))
 
-    def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
+    def _sign_close(self, order: signing_orders.SignClose, turn: Turn) -> Reply:
         if order.peer_psig is None and order.request is None:
             self.closes.check_offer(order.channel, order.fee_sats)
         elif order.peer_psig is None:  # the offer is ours, and so is its fee

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from cluster.features.channels.protocol.orders import MAX_ORDERS, Done, ShowEnded
+from cluster.features.channels.protocol.orders import MAX_ORDERS, Done
+from cluster.features.channels.protocol.payment_orders import ShowEnded
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn

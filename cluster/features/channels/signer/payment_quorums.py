@@ -6,7 +6,7 @@ policy's conditions on the quorum into a set of members that meets them.
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.orders import UNDECIDED
+from cluster.features.channels.protocol.payment_orders import UNDECIDED
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message

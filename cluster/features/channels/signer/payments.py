@@ -6,15 +6,8 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.orders import (
-    BEHIND,
-    NOT_READY,
-    UNDECIDED,
-    AskLapsed,
-    AskPayment,
-    Judged,
-    PaymentJudged,
-)
+from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, Judged
+from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskLapsed, AskPayment, PaymentJudged
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership

@@ -10,7 +10,8 @@ from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 
-from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Opening
+from cluster.features.channels.protocol.orders import NOT_READY, Opening
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.orders import AskSecret, Opening
+from cluster.features.channels.protocol.signing_orders import (
     AskExitNonce,
     AskNonces,
-    AskSecret,
     Draft,
     Nonces,
-    Opening,
     Parts,
     Place,
     SignClose,

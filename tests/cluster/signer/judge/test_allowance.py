@@ -10,7 +10,7 @@ from worlds.policed import PolicedWorld
 from worlds.quorums import Quorums
 from worlds.spends import STRANGER, payment
 
-from cluster.features.channels.protocol.orders import UNDECIDED
+from cluster.features.channels.protocol.payment_orders import UNDECIDED
 from cluster.protocol.messages.tails import SIGNED_ASKED, marked
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.table import note, read

@@ -14,7 +14,8 @@ from cluster.features.channels.host.paying.planning import quote
 from cluster.features.channels.host.paying.telling import Teller
 from cluster.features.channels.host.rounds import RESEND_MS, Answers
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import UNDECIDED, AskPayment, PaymentJudged, Refused
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment, PaymentJudged
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Progress
 from cluster.protocol.messages.closing import WITHDRAWN
 from lightning.log.certificates import check_payment_verdict

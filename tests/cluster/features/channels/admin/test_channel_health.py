@@ -40,7 +40,7 @@ from cluster.features.channels.admin import findings as channel_findings
 from cluster.features.channels.admin import stuck
 from cluster.features.channels.admin.figures import missing_sats
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.part import channels_of
 from cluster.io.storage.datadir import DataDir

@@ -18,7 +18,7 @@ from assent.service import members
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.protocol.host_requests import RecoverChannels
-from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import NewInvoice
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.members.statements import NodeEdits

@@ -24,7 +24,7 @@ from cluster.features.channels.admin import figures as channel_figures
 from cluster.features.channels.admin import health as channel_health
 from cluster.features.channels.admin.findings import with_findings
 from cluster.features.channels.protocol.host_requests import RecoverChannels
-from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import NewInvoice
 from cluster.features.channels.signer.backups import notes_record
 from cluster.protocol.records.channels import ChannelEntryRecord, ChannelStateRecord, ChannelsUnproven

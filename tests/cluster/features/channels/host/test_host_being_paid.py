@@ -10,7 +10,8 @@ from worlds.nested import fresh
 
 from cluster.features.channels.host import ports, updates
 from cluster.features.channels.host.hints import MAX_STORED
-from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Refused
+from cluster.features.channels.protocol.orders import NOT_READY, Refused
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import AddInvoices, AskInvoices
 from lightning.invoices import Hint, read_payable
 from lightning.onion.codes import Code

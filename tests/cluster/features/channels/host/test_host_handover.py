@@ -14,7 +14,8 @@ from cluster.features.channels.protocol.handover import (
     AskRetirements,
     ShowPastHtlcs,
 )
-from cluster.features.channels.protocol.orders import NOT_READY, AskLapsed, AskPayment, Done, Judged, Propose
+from cluster.features.channels.protocol.orders import NOT_READY, Done, Judged, Propose
+from cluster.features.channels.protocol.payment_orders import AskLapsed, AskPayment
 from cluster.features.channels.protocol.requests import Phase
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Request

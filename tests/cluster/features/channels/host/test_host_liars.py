@@ -6,7 +6,7 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.protocol.requests import Phase
@@ -29,7 +29,7 @@ def forged(reply):
             return orders.Acked(replace(ack, head=fresh()))
         case orders.Judged(verdict=verdict):
             return orders.Judged(replace(verdict, signature=bytes(64)))
-        case orders.Parts() | orders.ClaimParts():
+        case signing_orders.Parts() | signing_orders.ClaimParts():
             return replace(reply, psigs=tuple(fresh() for _ in reply.psigs))
         case orders.Opening() | orders.ExitOpening():
             return replace(reply, point=POINT)
@@ -44,9 +44,13 @@ LIES = {
     "not ready": lambda reply: Refused(orders.NOT_READY, "soon"),
     "wrong kind": lambda reply: orders.Opening(POINT),
     "forgery": forged,
-    "bad nonces": lambda reply: orders.Nonces((bytes(66),)) if isinstance(reply, orders.Nonces) else reply,
+    "bad nonces": lambda reply: (
+        signing_orders.Nonces((bytes(66),)) if isinstance(reply, signing_orders.Nonces) else reply
+    ),
     "others' nonces": lambda reply: (
-        orders.Nonces((POINT * 2,) * len(reply.nonces)) if isinstance(reply, orders.Nonces) else reply
+        signing_orders.Nonces((POINT * 2,) * len(reply.nonces))
+        if isinstance(reply, signing_orders.Nonces)
+        else reply
     ),
 }
 

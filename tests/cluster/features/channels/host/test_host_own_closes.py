@@ -12,7 +12,7 @@ from worlds.controlled import call
 
 from assent._client.channels.health import health_of
 from cluster.admin.requests import FreezeWallet
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import payment_orders
 from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer.own_closes import ASLEEP_MS, BOOK_LOW, CLOSING
 from cluster.protocol.records.table import note
@@ -143,7 +143,9 @@ def test_a_channel_whose_revocation_lacks_vouches_closes_by_force():
 def accept_without_preimage(cluster):
     """Let the peer pay dust, which forces no exit, while no opening of the preimage reaches the host."""
     invoice = cluster.invoice(1_000_000)
-    cluster.tamper = lambda member, order, reply: None if isinstance(order, orders.AskPreimage) else reply
+    cluster.tamper = lambda member, order, reply: (
+        None if isinstance(order, payment_orders.AskPreimage) else reply
+    )
     cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
     cluster.wait(lambda: all(cluster.member(name).membership.state.accepted for name in cluster.node_names))
 

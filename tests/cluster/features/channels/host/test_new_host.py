@@ -19,7 +19,8 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol import hosts
 from cluster.features.channels.protocol.host_requests import NameHost, SetAddress
 from cluster.features.channels.protocol.hosts import Appointment, AskIdentity, KeepNotes, ShowHost
-from cluster.features.channels.protocol.orders import AskPreimage, Opening, Propose, Refused
+from cluster.features.channels.protocol.orders import Opening, Propose, Refused
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import AskInvoices, OldInvoice, RestoreInvoices
 from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer.hosts import (

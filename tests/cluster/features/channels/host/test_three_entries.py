@@ -13,8 +13,9 @@ from cluster.features.channels.host import accounts, log_leader, updates
 from cluster.features.channels.host.log_leader import LAST_WAIT_MS
 from cluster.features.channels.host.outbox import Outbox
 from cluster.features.channels.protocol.handover import AskHandover
-from cluster.features.channels.protocol.orders import CatchUp, Certified, Orders, SignCommitment
+from cluster.features.channels.protocol.orders import CatchUp, Certified, Orders
 from cluster.features.channels.protocol.requests import Phase
+from cluster.features.channels.protocol.signing_orders import SignCommitment
 from lightning.htlc_deadlines import has_revoked_its_htlcs, htlcs_in_flight
 from lightning.log.mutual import is_quiet
 from lightning.values import decode, encode

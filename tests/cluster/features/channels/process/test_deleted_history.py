@@ -9,7 +9,7 @@ from worlds.deleted_history import DAY_MS, KEEP_MS, delete_history
 from worlds.paying_host import Payers
 
 from cluster.features.channels.host import history as host_history
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
     CancelInvoices,
@@ -130,7 +130,7 @@ def test_a_lock_gets_no_second_nonce(monkeypatch, has_rule):
     world.commit(*world.upgrading())
     member, signers = world.members[0], world.named()
     entry = world.entry(Rename(world.channel.id, signers))
-    ask = orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number + 1)
+    ask = signing_orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number + 1)
     member.acknowledge(entry)
     if not has_rule:
         never_need(monkeypatch, ChannelEntryRecord)

@@ -8,16 +8,10 @@ from worlds.nested import fresh
 
 from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
 from cluster.features.channels.protocol.exits import complete_exit
-from cluster.features.channels.protocol.orders import (
-    NOT_READY,
-    AskClaimNonces,
-    AskExit,
-    AskPreimage,
-    CatchUp,
-    ExitOpening,
-    Publish,
-)
+from cluster.features.channels.protocol.orders import NOT_READY, AskExit, CatchUp, ExitOpening, Publish
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces
 from cluster.features.channels.signer import fellows
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload

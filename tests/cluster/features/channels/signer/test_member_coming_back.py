@@ -8,7 +8,7 @@ from worlds.channel_members import HOST, World
 from worlds.channel_returns import bring_back, lose, with_upgrades
 from worlds.paying_members import DAY_MS, Payers
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, payment_orders
 from cluster.features.channels.protocol.addresses import Address, Addresses, sign_address
 from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.coming_back import BACK
@@ -201,8 +201,8 @@ def test_a_member_never_says_that_a_payment_lapsed_which_it_may_have_approved():
     lose(member, disk)
     bring_back(world, member)
     world.commit()
-    assert world.members[0].refusal(orders.AskLapsed(order.request)) is None
-    assert member.refusal(orders.AskLapsed(order.request)) == tags.PAYMENT_LAPSED
+    assert world.members[0].refusal(payment_orders.AskLapsed(order.request)) is None
+    assert member.refusal(payment_orders.AskLapsed(order.request)) == tags.PAYMENT_LAPSED
     failures = FailureCheck(member.member.membership, member.node.judge, member.member.claiming)
     assert failures._is_old(order.payment, world.nodes.now)  # so its HTLCs fail only with a view of the chain
     [last] = world.state.returns

@@ -10,9 +10,10 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_members import HOST, OTHER, Nodes, World
 
-from cluster.features.channels.protocol import handover, hosts, orders
-from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Place, Refused
+from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
+from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer import batches, following
 from cluster.features.channels.signer.handler import REPORT_EVERY_MS
 from cluster.features.channels.signer.member import NOT_THE_HOST
@@ -38,29 +39,29 @@ def every_order(world):
         orders.CatchUp(world.state, world.certificate),
         hosts.ShowHost(),
         orders.AskExit(channel.id, world.close_request(force=True), world.entry()),
-        orders.AskClaimNonces(claim, (0, 1)),
-        orders.SignClaim(claim, close.nonces),
+        signing_orders.AskClaimNonces(claim, (0, 1)),
+        signing_orders.SignClaim(claim, close.nonces),
         orders.Publish(channel.id, b"\x02" * 90),
         AskPieces(world.certificate.state_hash, head=True),
         notice_of(world.certificate),
-        orders.AskPreimage(bytes(32)),
-        orders.ShowPreimage(bytes(32)),
+        payment_orders.AskPreimage(bytes(32)),
+        payment_orders.ShowPreimage(bytes(32)),
         orders.ShowRevocation(RevocationProof(channel.id, bytes(32), world.book.proven(Purpose.SECRET, 0))),
         orders.Propose(world.entry(world.seen(FactKind.CLOSED))),
         orders.Certified(world.certificate),
         orders.AskVerdict(replace(world.proposal, channel=b"n" * 32, index=1)),
         orders.AskAbandon(channel.id),
-        orders.AskExitNonce(channel.id, 1),
-        orders.Draft((), offered, exit_nonces),
+        signing_orders.AskExitNonce(channel.id, 1),
+        signing_orders.Draft((), offered, exit_nonces),
         orders.AskSecret(channel.id, 0),
-        orders.SignCommitment(channel.id, 0, world.nonces(Place.THEIR_COMMITMENT), close.peer_nonce),
-        orders.AskNonces(channel.id, Place.THEIR_COMMITMENT, (0, 1), 2),
+        signing_orders.SignCommitment(channel.id, 0, world.nonces(Place.THEIR_COMMITMENT), close.peer_nonce),
+        signing_orders.AskNonces(channel.id, Place.THEIR_COMMITMENT, (0, 1), 2),
         orders.TryProposal(world.proposal, world.close_request(force=False)),
         orders.AskClose(channel.id, world.close_request(force=False)),
         close,
-        orders.AskPayment(world.close_request(force=False)),
-        orders.AskLapsed(world.close_request(force=False)),
-        orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
+        payment_orders.AskPayment(world.close_request(force=False)),
+        payment_orders.AskLapsed(world.close_request(force=False)),
+        payment_orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
         hosts.KeepNotes(bytes(129)),
         hosts.KeepAliases(),
         hosts.AskIdentity(),
@@ -177,7 +178,7 @@ def test_no_altered_order_raises(stage):
 def test_a_short_message_causes_little_work_and_a_reply_that_fits(monkeypatch):
     world = World().open()
     member, most = world.members[0], batches.MAX_ALIKE
-    ask = orders.AskNonces(world.channel.id, Place.CLOSER, (0, 1))
+    ask = signing_orders.AskNonces(world.channel.id, Place.CLOSER, (0, 1))
     assert tags(member.batch(*[ask] * MAX_ORDERS)) == [None] * most + [batches.TOO_MANY] * (MAX_ORDERS - most)
     monkeypatch.setattr(batches, "MAX_REPLY_BYTES", len(encode(member.ask(orders.AskLog()))) + 10)
     records = len(member.seat.disk)

@@ -5,7 +5,7 @@ from itertools import combinations, cycle
 import pytest
 from worlds.paying_members import DAY_MS, PAYEE, Payers, node_key, policy
 
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.payment_orders import (
     UNDECIDED,
     AskPayment,
     PaymentJudged,

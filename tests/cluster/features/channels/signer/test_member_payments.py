@@ -6,14 +6,8 @@ from worlds.channel_members import OTHER, TIP
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, Payers, policy
 
-from cluster.features.channels.protocol.orders import (
-    BEHIND,
-    NOT_READY,
-    UNDECIDED,
-    AskLapsed,
-    AskPayment,
-    ShowEnded,
-)
+from cluster.features.channels.protocol.orders import BEHIND, NOT_READY
+from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskLapsed, AskPayment, ShowEnded
 from cluster.protocol.messages.kinds import Decision, Final, Kind, NonceRequest, Order, Request, SignedMessage
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log.certificates import check_verdicts

@@ -7,7 +7,8 @@ from worlds.channel_members import OTHER, TIP
 from worlds.paying_log import EXPIRY, Payments
 
 from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage
+from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer import following
 from cluster.features.channels.signer.claiming import FRESH_MS
 from cluster.protocol.records.channel_payloads import event_in, record_of

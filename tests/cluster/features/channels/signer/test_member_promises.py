@@ -4,9 +4,10 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_members import OTHER, World
 
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.orders import NONCES_GONE, Place
+from cluster.features.channels.protocol import orders, signing_orders
+from cluster.features.channels.protocol.orders import NONCES_GONE
 from cluster.features.channels.protocol.requests import OpenChannel
+from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer.exits import NOT_APPROVED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.snapshots import unpacked
@@ -73,7 +74,13 @@ def test_a_node_built_from_the_disk_after_any_order_has_the_same_promises(we_fun
         world.close()
     ours = world.channel.ours[-1]
     assert world.exit_tx(ours, world.exit_openings(ours, [0, 2]))
-    assert {orders.Propose, orders.Draft, orders.AskSecret, orders.SignCommitment, orders.AskExit} <= kinds
+    assert {
+        orders.Propose,
+        signing_orders.Draft,
+        orders.AskSecret,
+        signing_orders.SignCommitment,
+        orders.AskExit,
+    } <= kinds
 
 
 @AGAIN
@@ -195,7 +202,7 @@ def suspend(world, node):
 def test_whatever_wipes_other_nonces_wipes_those_of_channels(event):
     world = World().open()
     member, (close, _) = world.members[0], world.close_order()
-    ask = orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number)
+    ask = signing_orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number)
     assert member.refusal(ask) is None
     act = event(world, member.node)
     world.nodes.perform(member.name, act(world.nodes.now, world.nodes.entropy()))
@@ -204,7 +211,7 @@ def test_whatever_wipes_other_nonces_wipes_those_of_channels(event):
 
 def test_nonces_are_only_for_signers_that_include_the_member():
     world = World().open()
-    ask = orders.AskNonces(world.channel.id, Place.CLOSER, (0, 1))
+    ask = signing_orders.AskNonces(world.channel.id, Place.CLOSER, (0, 1))
     assert world.members[2].refusal(ask) == Tag.SIGNERS
     assert world.members[0].refusal(replace(ask, signers=(1, 0))) == Tag.SIGNERS
     assert world.members[0].refusal(replace(ask, htlcs=1)) == Tag.MUTUAL_NO_HTLCS

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from worlds.channel_members import OTHER
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.exits import complete_exit
 from cluster.features.channels.protocol.orders import ShowRevocation
 from frost.locks import opening, unlock
@@ -89,8 +89,8 @@ def test_no_update_or_close_is_signed_on_a_revoked_state():
     world = World().open()
     member, (close, _) = world.members[0], world.close_order()
     outdate(world, member)
-    nonces = world.nonces(orders.Place.THEIR_COMMITMENT)
-    theirs = orders.SignCommitment(world.channel.id, 0, nonces, close.peer_nonce)
+    nonces = world.nonces(signing_orders.Place.THEIR_COMMITMENT)
+    theirs = signing_orders.SignCommitment(world.channel.id, 0, nonces, close.peer_nonce)
     assert member.refusal(close) == member.refusal(theirs) == STATE_OLD
     with pytest.raises(Refusal) as refused:
         world.be_offered(world.invoice())
@@ -100,7 +100,7 @@ def test_no_update_or_close_is_signed_on_a_revoked_state():
 def test_no_preimage_is_opened_on_a_revoked_state():
     world = World().open()
     world.commit(step := world.be_offered(world.invoice()))
-    order, (outdated, current, _) = orders.AskPreimage(step.invoice.payment_hash), world.members
+    order, (outdated, current, _) = payment_orders.AskPreimage(step.invoice.payment_hash), world.members
     outdate(world, outdated)
     current.ask(ShowRevocation(proof_of(world, 0)))
     for member in (outdated, current):

@@ -3,8 +3,9 @@
 import pytest
 from worlds.channel_members import Nodes, World
 
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.orders import NOT_READY, Place
+from cluster.features.channels.protocol import orders, signing_orders
+from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer.continuity import NO_ANCHOR_SET, RECORDS_LOST
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.kinds import NO_ID
@@ -28,7 +29,7 @@ def promising_orders(world):
         orders.AskVerdict(world.proposal),
         orders.AskAbandon(channel_id),
         orders.AskSecret(channel_id, 0),
-        orders.AskNonces(channel_id, Place.CLOSEE, (0, 1)),
+        signing_orders.AskNonces(channel_id, Place.CLOSEE, (0, 1)),
         orders.AskExit(channel_id, force),
     )
 
@@ -103,9 +104,9 @@ def test_a_member_that_lost_records_still_signs_claims_and_states_no_fact():
     member.member.claiming.see(Sight(300, 253, {channel.id: trace}), world.nodes.now)
     report = member.report()
     [claim] = report.claims
-    nonces = member.ask(orders.AskClaimNonces(claim, (0, 1))).nonces
-    other = world.members[1].ask(orders.AskNonces(channel.id, Place.CLOSER, (0, 1)))
-    assert member.ask(orders.SignClaim(claim, (nonces, other.nonces))).psigs and report.facts == ()
+    nonces = member.ask(signing_orders.AskClaimNonces(claim, (0, 1))).nonces
+    other = world.members[1].ask(signing_orders.AskNonces(channel.id, Place.CLOSER, (0, 1)))
+    assert member.ask(signing_orders.SignClaim(claim, (nonces, other.nonces))).psigs and report.facts == ()
 
 
 def test_a_member_waits_until_its_start_is_proven():

@@ -5,7 +5,8 @@ from worlds.channel_fellows import DUTY_MS, MSAT, PUSH_SATS, Unhosted
 from worlds.channel_members import HOST
 
 from cluster.features.channels.protocol import transfer
-from cluster.features.channels.protocol.orders import AskExit, Propose, Publish, ShowPreimage
+from cluster.features.channels.protocol.orders import AskExit, Propose, Publish
+from cluster.features.channels.protocol.payment_orders import ShowPreimage
 from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.signer.exchange import IDLE_MS
 from cluster.features.channels.signer.part import channels_of

@@ -5,7 +5,8 @@ from worlds.channel_members import TIP
 from worlds.paying_members import DAY_MS, Payers, node_key, policy
 
 from cluster.admin.policy_tools import _budgets
-from cluster.features.channels.protocol.orders import UNDECIDED, CatchUp
+from cluster.features.channels.protocol.orders import CatchUp
+from cluster.features.channels.protocol.payment_orders import UNDECIDED
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log.steps import Pay
 

@@ -15,7 +15,7 @@ from worlds.paying_log import Payments
 
 from cluster.features.channels.host import records as host_records
 from cluster.features.channels.host.records import HostRecords, Reached, Stored
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.signer import following
 from cluster.io.storage.schema import MAX_BODY_BYTES
 from cluster.io.storage.store import Store
@@ -90,7 +90,7 @@ def test_no_second_nonce_for_a_lock_after_a_snapshot_and_a_restart(short_runs, m
     world.nodes.snapshot(member.name)
     member.restart()
     world.commit(rename)
-    asked = orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number)
+    asked = signing_orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number)
     assert (member.refusal(asked) is not None) == repeats_nonces
 
 

@@ -9,7 +9,7 @@ from worlds.channel_members import HOST, OTHER
 from worlds.paying_members import DAY_MS, Payers, node_key, policy
 from worlds.policed import PolicedWorld
 
-from cluster.features.channels.protocol.orders import AskLapsed
+from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
 from cluster.protocol.requests.report_codes import people_in, repeat_in
 from cluster.signer.node.orders import SIGNER_DOUBTED
