@@ -83,21 +83,12 @@ def health_of(
     wallet: Wallet, roster: Roster, status: Status, coins_sats: Sequence[int] | None
 ) -> ChannelHealth:
     """Return the figures and findings of a status whose certificate is verified."""
-    # A member with a full disk still takes part in exits, and has a finding of its own.
-    state, troubles = (
-        status.state,
-        {i: "" if text.startswith(DISK_FULL) else text for i, text in status.troubles},
-    )
+    state = status.state
     group = group_of(wallet, roster).of_epoch(state.epoch)
     views = {hosted.channel: hosted.view for hosted in status.channels if hosted.view is not None}
     seen = [(channel, views.get(channel.id) or ChannelView(channel.id)) for channel in state.channels]
     exits = [channel for channel, view in seen if channel.stage is Stage.FUNDED and not view.closing_height]
-    members = tuple(
-        MemberHeard(
-            roster.name_of(key), i in status.awake or i in troubles, trouble=one_line(troubles.get(i, ""))
-        )
-        for i, key in enumerate(group.members)
-    )
+    members = _members(group, roster, status)
     timed = seen if status.tip else []
     health = ChannelHealth(
         wallet.charter.name,
@@ -113,11 +104,7 @@ def health_of(
         if coins_sats is None
         else missing_sats(state, exits, coins_sats, exit_rate_of(status)),
         is_estimate=True,
-        warnings=tuple(
-            f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.reason)}"
-            for hosted in status.channels
-            if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
-        ),
+        warnings=_against_force(status),
         books=books_of(
             exits, status.tip, {it.channel: it.facts.locks_a_day for it in status.channels if it.facts}
         ),
@@ -126,12 +113,36 @@ def health_of(
         needs_host=_needs_host(group, roster, status),
         has_view=bool(status.tip) if len(status.awake) > group.f else None,
     )
-    lost = sum(text.startswith(LOST_RECORDS) for text in troubles.values())
+    return with_abilities(_with_findings(health, group, status, coins_sats), status)
+
+
+def _members(group: Group, roster: Roster, status: Status) -> tuple[MemberHeard, ...]:
+    # A member with a full disk still takes part in exits, and has a finding of its own.
+    troubles = {i: "" if text.startswith(DISK_FULL) else text for i, text in status.troubles}
+    return tuple(
+        MemberHeard(
+            roster.name_of(key), i in status.awake or i in troubles, trouble=one_line(troubles.get(i, ""))
+        )
+        for i, key in enumerate(group.members)
+    )
+
+
+def _against_force(status: Status) -> tuple[str, ...]:
+    return tuple(
+        f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.reason)}"
+        for hosted in status.channels
+        if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
+    )
+
+
+def _with_findings(
+    health: ChannelHealth, group: Group, status: Status, coins_sats: Sequence[int] | None
+) -> ChannelHealth:
+    lost = sum(text.startswith(LOST_RECORDS) for text in dict(status.troubles).values())
     lacks_log = status.certificate is None and lost > group.n - group.t
     # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
     is_empty = coins_sats is not None and is_small(1_000 * sum(coins_sats))
-    health = with_findings(health, lacks_log=lacks_log, also=[UNKNOWN] if lacks_log and not is_empty else [])
-    return with_abilities(health, status)
+    return with_findings(health, lacks_log=lacks_log, also=[UNKNOWN] if lacks_log and not is_empty else [])
 
 
 def _holds_coins(channel: Channel, view: ChannelView) -> bool:
