@@ -81,6 +81,7 @@ class ProblemCode(StrEnum):
     CHANNEL_UPDATES_STOPPED = "channel-updates-stopped"
     CHANNEL_UPGRADE_WAITS = "channel-upgrade-waits"
     CHANNELS_UNCHECKED = "channels-unchecked"
+    RENEWAL_UNFINISHED = "renewal-unfinished"
 
     @property
     def is_reminder(self) -> bool:

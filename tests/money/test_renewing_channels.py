@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -19,11 +20,15 @@ from assent._client.channels import books, opening
 from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.renewal import renewing
+from assent._client.channels.successors.finding import funding_ids
+from assent.cli.commands import run
 from cluster.errors import ChainError, PeerError, Refused, UsageError, Waiting
 from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.protocol.books import ReserveBook
-from cluster.features.channels.protocol.requests import OpenChannel
+from cluster.features.channels.protocol.requests import HostedChannel, OpenChannel, Phase
+from cluster.signer.node.owner_commands import Freeze
 from lightning.dealing import Book, deal
+from lightning.log.state import State
 from lightning.log.tags import Tag
 from lightning.wire import messages as wire
 
@@ -183,9 +188,13 @@ def test_a_successor_that_fails_or_closes_leaves_the_old_channel_open(ours):
     ours.renew(fails=WAITS)
     ours.channel("close", ours.confirm(), "--fee", "2sat/vB", "--wait", "0s")
     assert ours.renew(fails=Refused.exit_code)["code"] == "channel-ended"
+    assert "not yet confirmed" in ours.renew("--again", fails=WAITS)["text"]
+    ours.mine()
+    ours.skip(6)
+    ours.cluster.run(ms=2_000)
     for _ in range(2):
         ours.renew("--again", fails=WAITS)
-    assert ours.phases() == ["open", "closing", "pending"]
+    assert ours.phases() == ["open", "closed", "pending"]
 
 
 def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch):
@@ -392,3 +401,96 @@ def test_the_figures_count_an_open_successor_once(theirs):
         theirs.renew("0.015btc", fails=WAITS)
         assert f"about {then:_}sat; now it can receive {now:_}sat" in theirs.said
     assert f"replaced by {successor[:12]}" in theirs.listed()
+
+
+def lie_once(monkeypatch, lie):
+    """Have the host change its next status."""
+    ask, lies = HostLink.ask, [lie]
+    monkeypatch.setattr(HostLink, "ask", lambda *given: lies.pop()(ask(*given)) if lies else ask(*given))
+
+
+def claiming(*phases):
+    def lie(status):
+        pairs = zip(status.channels, phases, strict=True)
+        return replace(status, channels=tuple(replace(each, phase=phase) for each, phase in pairs))
+
+    return lie
+
+
+@pytest.mark.parametrize("hides_old", [False, True])
+def test_a_host_that_invents_a_successor_chooses_neither_amount_nor_peer(ours, monkeypatch, hides_old):
+    with ours.opened() as (_, wallet):
+        funding = Funding(wallet, ours.cluster.peer.node_id, 1_900_000)
+        invented = funding.channel_id(next(funding_ids(SimpleNamespace(id=ours.old))))
+
+    def lie(status):
+        listed = HostedChannel(invented, funding.peer, funding.amount_sats, True, Phase.NEGOTIATING)
+        status = replace(status, state=State(), certificate=None) if hides_old else status
+        return replace(status, channels=(*status.channels, listed))
+
+    lie_once(monkeypatch, lie)
+    ours.renew("--bits", "9", fails=Refused.exit_code if hides_old else WAITS)
+    assert [each.sats for each in ours.cluster.status().channels] == [SATS] * (1 if hides_old else 2)
+
+
+def test_a_host_that_calls_channels_closed_gets_no_second_funding(ours, monkeypatch):
+    ours.renew("--again", fails=WAITS)
+    ours.confirm()
+    ours.earn(ours.cluster.wallet, 2_000_000)
+    lie_once(monkeypatch, claiming(Phase.OPEN, Phase.CLOSED))
+    ours.renew("--again", fails=WAITS)
+    assert ours.phases() == ["open", "open"]
+
+
+def test_a_host_that_calls_channels_closed_gets_no_close(ours, monkeypatch):
+    ours.renew(fails=WAITS)
+    lie_once(monkeypatch, claiming(Phase.CLOSED, Phase.CLOSED))
+    ours.renew(fails=Refused.exit_code)
+    assert ours.phases() == ["open", "pending"]
+
+
+def test_an_amount_is_remembered_only_once_its_move_is_confirmed(ours, monkeypatch):
+    def stop(*_, **__):
+        raise KeyboardInterrupt
+
+    ours.earn(ours.cluster.savings, 9_000_000)
+    words = "channel", *ours.words("0.05btc", "--from", "vault")
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.prompt", stop)
+    ours.printed(*words, fails=130)
+    assert "from wallet vault" in ours.said and "renew" not in ours.listed()
+    monkeypatch.setattr("click.prompt", lambda *_, **__: "yes")
+    ours.printed(*words, fails=WAITS)
+    assert "no successor yet" in ours.listed()
+
+
+def test_a_cancelled_renewal_says_that_its_open_successor_still_counts_and_a_freeze_holds_the_close(ours):
+    ours.renew(fails=WAITS)
+    successor = ours.confirm()[:12]
+    assert successor in ours.printed("channel", *ours.words("--cancel"), *PASS)
+    for name in ours.cluster.node_names:
+        ours.cluster.answer(name, Freeze(ours.cluster.wallet.wallet_id))
+    assert "frozen" in ours.renew(fails=Refused.exit_code)["text"]
+    assert f"successor {successor}" in ours.said and "you fund a" not in ours.said
+    assert ours.phases() == ["open", "open"] and f"replaced by {successor}" in ours.listed()
+
+
+@pytest.mark.parametrize("end", ["renew", "cancel", "close"])
+def test_doctor_shows_an_unfinished_renewal_without_a_passphrase_or_a_service(theirs, end):
+    def is_shown():
+        run(["doctor", "--datadir", "client"])
+        return f"assent channel renew {theirs.old[:12]}" in " ".join(
+            "".join(theirs.capsys.readouterr()).split()
+        )
+
+    theirs.renew(fails=WAITS)
+    assert is_shown()
+    if end == "renew":
+        theirs.peer_opens()
+        theirs.confirm()
+        theirs.renew()
+    elif end == "cancel":
+        theirs.renew("--cancel")
+    else:
+        theirs.channel("close", *theirs.words()[1:])
+    assert not is_shown()

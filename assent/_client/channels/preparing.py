@@ -68,7 +68,7 @@ class Opening:
         confirms_last: the user confirms after the trial. A script at a terminal expects only the passphrase's prompt.
         payment_id: the id that its funding must have, if any.
         renews: the short id of the channel that it replaces, if any.
-        on_start: is called after the checks, before coins move or a book is dealt.
+        on_start: is called after the checks and the confirmation, before coins move or a book is dealt.
     """
 
     peer: Peer
@@ -188,7 +188,6 @@ class Preparation:
         if not is_asked and status.exit_rate and (start or not shortage or self._opening.renews):
             self._try(link, status, None if start or preview is None else preview[0], deals=deals)
         if start is not None:
-            self._note_start()
             return partial(self._after, start)
         if preview is None:
             assert shortage is not None
@@ -384,7 +383,9 @@ class Preparation:
         if savings.agrees is not None and not savings.agrees():
             return None
         self._moved_for = choice
-        return partial(self._moves.start, savings.name, choice.missing_sats, opening.fee, self._note)
+        return partial(
+            self._moves.start, savings.name, choice.missing_sats, opening.fee, self._note, self._note_start
+        )
 
     def _after(self, move: Callable[[], None]) -> None:
         height = self._wallet.book.height

@@ -109,13 +109,16 @@ class Moves:
                 command.confirm = None  # the user has confirmed it
                 self._pay(command, Order(record.kind, record.outputs, key=record.key))
 
-    def start(self, source: str, amount_sats: int, fee: Fee, note: str) -> None:
+    def start(
+        self, source: str, amount_sats: int, fee: Fee, note: str, on_agreed: Callable[[], None]
+    ) -> None:
         """Pay the channel wallet, and return once it has the confirmed coin. Raise Waiting if time is up first."""
         output, last = self._output(amount_sats), self.last
         order = Order(PaymentKind.PAY, (output,), fee, key=self._next_key, note=note)
         if last is not None and not last.is_final and not last.mined_txid:
             order = replace(order, replaces=last.payment.id.hex())
         with self._paying_from(source) as command:
+            _once_agreed(command, on_agreed)
             try:
                 self._pay(command, order)
             except (ChainError, Refused) as error:
@@ -163,6 +166,19 @@ class Moves:
         self.last, self._next_key = self._find()
         if self._wait_s is not None:
             outer.extend_wait(time.monotonic() - started)
+
+
+def _once_agreed(command: PaymentCommand, then: Callable[[], None]) -> None:
+    """Call `then` between the user's confirmation and the storing of the payment, or now if nobody is asked."""
+    if (confirm := command.confirm) is None:
+        then()
+        return
+
+    def confirm_first() -> None:
+        confirm()
+        then()
+
+    command.confirm = confirm_first
 
 
 def _sync_to(wallet: SyncedWallet, height: int) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -15,7 +16,7 @@ from cluster.admin.status_replies import CoordinatorStatus
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 
-__all__ = ["channel_problems", "client_problems", "host_problems", "only_from_host"]
+__all__ = ["channel_problems", "client_problems", "host_problems", "only_from_host", "renewal_problems"]
 
 _FROM_HOST = {
     ProblemCode.CHANNEL_AT_RISK,
@@ -55,6 +56,20 @@ def client_problems(client: DataDir) -> Iterator[Problem]:
             f"the channels of wallet {name} were not checked, since no wallet service follows them",
             "run `assent status` here, or `assent doctor` on a member",
         )
+
+
+def renewal_problems(client: DataDir) -> Iterator[Problem]:
+    """Yield a reminder for each renewal that this client, if there is one, has started and not finished."""
+    with suppress(ClusterError):
+        for name in stored_channel_wallets(client) if client.books_dir.is_dir() else ():
+            from assent._client.channels.successors.plans import unfinished_renewals
+
+            for channel_id in unfinished_renewals(client, name):
+                yield Reminder(
+                    ProblemCode.RENEWAL_UNFINISHED,
+                    f"wallet {name}: the renewal of channel {channel_id[:12]} is not finished",
+                    f"run `assent channel renew {channel_id[:12]} --wallet {name}`, or add --cancel to give it up",
+                )
 
 
 def only_from_host(health: ChannelHealth) -> ChannelHealth:

@@ -71,9 +71,11 @@ def renew(
             command.confirm = None
         renewal = Renewal(prefix, wanted_sats, we_fund, options.book, options.fee, opening, again)
         if cancel:
-            old = cancel_renewal(command, renewal)
+            old, new = cancel_renewal(command, renewal)
             text = f"channel {short_id(old)} stays open, and is not being renewed; any move from the savings goes on"
-            call.output.give({"old": old}, text)
+            if new:
+                text += f"\nits successor {short_id(new)} stays open too; a later renewal only closes {short_id(old)}"
+            call.output.give({"old": old, "new": new}, text)
         else:
             _renew(call, command, renewal)
 

@@ -23,6 +23,8 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
     others_sats: int
     now_sats: int
     is_open: bool
+    opened: str
+    """The short id of the successor, if that is already open."""
 
     def describe(self) -> str:
         """Return what can be received afterwards, and then the steps."""
@@ -42,11 +44,10 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
             if self.is_open
             else "the old one is no longer open"
         )
-        lines.append(
-            f"replace channel {self.channel} with {self.peer}\n"
-            f"  {'you fund' if self.we_fund else 'the peer funds'} a successor of {sats(self.amount_sats)}\n"
-            f"  {end}"
-        )
+        start = f"{'you fund' if self.we_fund else 'the peer funds'} a successor of {sats(self.amount_sats)}"
+        if self.opened:
+            start = f"its successor {self.opened} of {sats(self.amount_sats)} is already open"
+        lines.append(f"replace channel {self.channel} with {self.peer}\n  {start}\n  {end}")
         return "\n".join(lines)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 from msgspec import Struct
@@ -20,16 +20,22 @@ from assent._client.channels.host_link import HostLink, host_link, older_coordin
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import find_channel
 from assent._client.channels.offers import offers_of
-from assent._client.channels.opening import Opening, open_channel
+from assent._client.channels.opening import open_channel
 from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
 from assent._client.channels.renewal.events import InvoicesRerouted, RenewalPlanned, RenewalWaits
 from assent._client.channels.renewal.open_invoices import in_words, naming, others_until_s
+from assent._client.channels.renewal.request import Renewal, check_fits
 from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
-from assent._client.channels.successors.finding import ENDING, Invitations, Successor, funded_successor
+from assent._client.channels.successors.finding import (
+    ENDING,
+    Invitations,
+    Successor,
+    funded_successor,
+    is_over,
+)
 from assent._client.channels.successors.plans import Plan, PlanFile
 from assent._client.channels.warnings import ChannelWarningCode
-from assent._client.fees import Fee
 from assent._client.payments.command import PaymentCommand
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
@@ -50,24 +56,6 @@ _UNROUTABLE = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Renewal:
-    """A requested renewal. What is None, and a `book` without bits, is as last asked, or as in the old channel.
-
-    Attributes:
-        opening: returns how to open a channel with this peer and amount.
-        again: open a successor although the last one, or the old channel, has closed.
-    """
-
-    prefix: str
-    amount_sats: int | None
-    we_fund: bool | None
-    book: BookSize
-    fee: Fee
-    opening: Callable[[Peer, int], Opening]
-    again: bool = False
-
-
 class Renewed(Struct, frozen=True):
     """The old channel, whose close is published, its successor, and the most that the wallet can now receive."""
 
@@ -82,8 +70,8 @@ def renew_channel(command: PaymentCommand, renewal: Renewal) -> Renewed:
         return renewer.run()
 
 
-def cancel_renewal(command: PaymentCommand, renewal: Renewal) -> Channel:
-    """Forget an unfinished renewal, and return its old channel. No channel closes."""
+def cancel_renewal(command: PaymentCommand, renewal: Renewal) -> tuple[Channel, Channel | None]:
+    """Forget an unfinished renewal. Return its old channel, and any open successor of ours. No channel closes."""
     with _locked(command, renewal) as renewer:
         return renewer.cancel()
 
@@ -141,7 +129,7 @@ class _Renewer:
         self._look()
         return Renewed(old, self._new, self._listing.receivable_msat)
 
-    def cancel(self) -> Channel:
+    def cancel(self) -> tuple[Channel, Channel | None]:
         """Delete what is stored, unless the close or our funding goes on by itself."""
         old, name = self.old, short_id(self.old)
         if old.phase is not ChannelPhase.OPEN:
@@ -158,7 +146,7 @@ class _Renewer:
                 )
         self._invitations.withdraw()
         self._plans.store(None)
-        return old
+        return old, self._new if self._successor and not self._successor.has_ended else None
 
     def facts(self) -> dict[str, object]:
         """Return what a script needs to go on after an error."""
@@ -190,9 +178,15 @@ class _Renewer:
         """Return once the old channel may close."""
         successor = self._successor
         if successor is None or (successor.has_ended and self._renewal.again):
+            if successor and not is_over(self._status, successor.id):
+                raise Waiting(
+                    f"the members have not yet confirmed that its successor {successor.id.hex()[:12]} is closed; run "
+                    "this command again once that close has confirmed",
+                    code="channel-waiting",
+                )
             self._successor = None
             self._begin(payment_id)
-        elif successor.has_ended and self.old.phase is ChannelPhase.CLOSED:
+        elif successor.has_ended and is_over(self._status, bytes.fromhex(self.old.id)):
             return
         else:
             self._resume(successor)
@@ -220,20 +214,17 @@ class _Renewer:
             self._invite(plan)
             return
         self._show(amount_sats, None, we_fund=True)
-        try:
-            self._fund(payment_id, amount_sats, partial(self._plans.store, plan))
-        except Refused as error:
-            if error.code == "not-confirmed":
-                self._plans.store(last)
-            raise
+        self._fund(payment_id, amount_sats, partial(self._plans.store, plan))
 
     def _resume(self, successor: Successor) -> None:
         if successor.has_ended:
             raise _ended(successor)
-        _check_fits(self._renewal, self.old, successor, self._new)
+        check_fits(self._renewal, self.old, successor, self._new)
         if self.old.phase is ChannelPhase.OPEN:
             self._show(successor.sats, self._new, we_fund=successor.we_fund)
             self._command.ask_to_confirm()
+            if (new := self._new) and new.is_certified and not self._plans.path.exists():
+                self._plans.store(Plan(new.sats, new.we_fund, new.book_bits, 0))
         if successor.is_own and (self._new is None or self._new.phase is not ChannelPhase.OPEN):
             self._fund(successor.id[:16], successor.sats)
 
@@ -256,6 +247,7 @@ class _Renewer:
             others_sats=total_receivable_msat(others) // 1000,
             now_sats=self._listing.receivable_msat // 1000,
             is_open=old.phase is ChannelPhase.OPEN,
+            opened=short_id(new) if new and new.phase is ChannelPhase.OPEN else "",
         )
         self._wallet.progress(plan)
 
@@ -366,26 +358,6 @@ class _Renewer:
             return ""
         until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(until_s))
         return f"{reason} until {until}; to give them up, {advice}"
-
-
-def _check_fits(asked: Renewal, old: Channel, successor: Successor, new: Channel | None) -> None:
-    """Raise UsageError if the command asks for another successor than the one that exists."""
-    name, wanted_sats, bits = (
-        successor.id.hex()[:12],
-        asked.amount_sats or successor.sats,
-        new.book_bits if new else 0,
-    )
-    fits = wanted_sats == successor.sats or (not successor.we_fund and wanted_sats < successor.sats)
-    book = f" with a book of {bits} bits" if bits and bits < (asked.book.bits or 0) else ""
-    if fits and not book and asked.we_fund in {None, successor.we_fund}:
-        return
-    subject, advice = f"channel {short_id(old)}", f"run `assent channel renew {name}` to change that one"
-    if old.phase is ChannelPhase.OPEN:
-        subject, advice = "it", f"finish with `assent channel renew {short_id(old)}`, then {advice}"
-    raise UsageError(
-        f"{subject} already has the successor {name} of {sats(successor.sats)}{book}; {advice}",
-        code="conflicting-options",
-    )
 
 
 def _ended(successor: Successor) -> Refused:

@@ -23,7 +23,7 @@ from curve import tagged_hash
 from lightning.log.state import Stage
 from lightning.values import Sats, Value, decode, encode
 
-__all__ = ["ENDING", "Invitations", "Successor", "funded_successor", "funding_ids", "read_file"]
+__all__ = ["ENDING", "Invitations", "Successor", "funded_successor", "funding_ids", "is_over", "read_file"]
 
 MAX_ATTEMPTS = 64
 
@@ -49,17 +49,24 @@ def funding_ids(old: Channel) -> Iterator[bytes]:
         yield tagged_hash("assent/channel/successor", bytes.fromhex(old.id), bytes([attempt]))[:16]
 
 
+def is_over(status: Status, channel_id: bytes) -> bool:
+    """Return True if the members have certified a channel's end. Its phase is only what the host says."""
+    if (channel := status.state.channel(channel_id)) is None:
+        return channel_id in status.state.used_ids
+    return channel.stage in {Stage.CLOSED, Stage.ABANDONED}
+
+
 def funded_successor(
     wallet: SyncedWallet, status: Status, channels: Sequence[Channel], old: Channel
 ) -> tuple[Successor | None, bytes]:
     """Return the newest successor that this wallet funds, and the payment id for another. Withdraw failed fundings."""
-    listed = {bytes.fromhex(info.id)[:16]: info for info in channels}
+    listed = {bytes.fromhex(info.id)[:16]: info for info in sorted(channels, key=lambda it: it.is_certified)}
     used, newest, free = {key[:16] for key in status.state.used_ids}, None, list[bytes]()
     for payment_id in funding_ids(old):
         info = listed.get(payment_id)
         if payment_id in wallet.ledger.state(payment_id).payments:
             newest = _stored(wallet, status, old, payment_id, info) or newest
-        elif info is not None:
+        elif info is not None and not _is_only_asked(wallet, info):
             newest = _listed(wallet, status, old, info) or newest
         elif payment_id not in used:
             free.append(payment_id)
@@ -93,9 +100,20 @@ def _listed(wallet: SyncedWallet, status: Status, old: Channel, info: Channel) -
     channel_id = bytes.fromhex(info.id)
     if not info.we_fund or info.peer != old.peer or _has_failed(status, info):
         return None
-    is_own = Funding(wallet, bytes.fromhex(old.peer), info.sats).channel_id(channel_id[:16]) == channel_id
+    is_own = info.is_certified and _has_own_id(wallet, info)
     # Only an opening without a funding can be resumed: this client has no record of one.
     return Successor(channel_id, info.sats, True, info.phase in ENDING, is_own and info.funding_txid is None)
+
+
+def _has_own_id(wallet: SyncedWallet, info: Channel) -> bool:
+    channel_id = bytes.fromhex(info.id)
+    return Funding(wallet, bytes.fromhex(info.peer), info.sats).channel_id(channel_id[:16]) == channel_id
+
+
+def _is_only_asked(wallet: SyncedWallet, info: Channel) -> bool:
+    """Return True if only the host says that this client is opening it. It can compute such an id for any amount."""
+    is_live = info.phase not in {*ENDING, ChannelPhase.FAILED}
+    return is_live and not info.is_certified and _has_own_id(wallet, info)
 
 
 def _has_failed(status: Status, info: Channel) -> bool:

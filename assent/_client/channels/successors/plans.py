@@ -8,16 +8,25 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.successors.finding import ENDING, Invitations, funding_ids, read_file
+from assent._client.payment_state.channel_accounts import read_accounts
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, stored_wallet
 from cluster.errors import StateError
 from cluster.features.channels.protocol.reports import BookBits
 from cluster.features.channels.protocol.requests import Status
+from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
+from cluster.process.party import opened
+from cluster.protocol.records.channel_accounts import AccountStage
 from lightning.values import U32, Sats, Value, encode
 
-__all__ = ["Plan", "PlanFile", "with_renewals"]
+__all__ = ["Plan", "PlanFile", "unfinished_renewals", "with_renewals"]
+
+_ENDED = {AccountStage.CLOSING, AccountStage.CLOSED, AccountStage.RESOLVED, AccountStage.LOST}
 
 
 class Plan(Value, frozen=True):
@@ -45,6 +54,18 @@ class PlanFile:
             self.path.unlink(missing_ok=True)
         else:
             write_private(self.path, encode(plan))
+
+
+def unfinished_renewals(datadir: DataDir, name: str) -> list[str]:
+    """Return the ids of a wallet's channels that have a plan, and were open when last seen. This asks no host."""
+    with opened(datadir, "client") as party:
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+    paths = BookCopies(datadir, known.wallet.wallet_id).directory.glob("[0-9a-f]" * 64 + ".plan")
+    if not (planned := {path.stem for path in paths}):
+        return []
+    with stored_wallet(datadir, known) as wallet:
+        accounts = read_accounts(wallet.ledger).values()
+    return sorted(planned - {it.channel.hex() for it in accounts if it.stage in _ENDED})
 
 
 def with_renewals(listing: ChannelList, status: Status, directory: Path) -> ChannelList:
