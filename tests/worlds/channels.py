@@ -39,6 +39,7 @@ from cluster.features.channels.protocol.requests import (
     FundChannel,
     OpenChannel,
     Phase,
+    PieceTaken,
     Query,
     Request,
     Status,
@@ -84,10 +85,10 @@ def book_file(key, serial, network="regtest", dealer_name="client"):
 
 
 def _status_in(payload):
-    for kind in (Status, HostAnswer):
+    for kind in (Status, HostAnswer, Pieces):
         with suppress(ValueError):
             return decode(payload, kind)
-    return decode(payload, Pieces)
+    return decode(payload, PieceTaken)
 
 
 class Shelf(dict):

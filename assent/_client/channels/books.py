@@ -32,6 +32,7 @@ from cluster.features.channels.protocol.requests import (
     Status,
 )
 from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.bucket import DEFAULT_ALLOWANCE
 from cluster.protocol.messages.codec import Identity
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
@@ -66,6 +67,9 @@ _DEALING_KEY = re.compile(r"([a-z0-9]{1,20}):(0[23][0-9a-f]{64})")
 _NOT_TAKEN = "the host did not take the book"
 _MAX_SETBACKS = 3
 _QUIET_BELOW, _LONG_FROM = 1 << 13, 1 << 22
+
+_UPLOAD_BYTES_A_SECOND = 0.75 * DEFAULT_ALLOWANCE.bytes_per_second
+"""A coordinator drops what a client sends above its allowance, which the wallet service shares."""
 
 
 class DealingStarted(Event, frozen=True):
@@ -339,14 +343,20 @@ def upload_book(link: HostLink, book: BookFile, datadir: DataDir, progress: Prog
     offset, setbacks, report = 0, 0, _reporter("uploading", progress)
     while offset < book.size if is_in_use else header not in status.books:
         piece = BookPiece(header, offset, book.piece(offset))
-        status = link.demand(Request(piece), _NOT_TAKEN)
-        setbacks += status.book_bytes <= offset
+        next_at = time.monotonic() + len(piece.data) / _UPLOAD_BYTES_A_SECOND
+        if piece.is_inner and status.acceptance is not None:
+            held = link.send_piece(piece, _NOT_TAKEN)
+        else:
+            status = link.demand(Request(piece), _NOT_TAKEN)
+            held = status.book_bytes
+        time.sleep(max(0.0, next_at - time.monotonic()))
+        setbacks += held <= offset
         if setbacks > _MAX_SETBACKS:
             raise Misbehaviour(
                 "the host does not keep the book; check its disk and its log, and run this command again",
                 code="channel-host-invalid",
             )
-        offset = min(status.book_bytes, book.size)
+        offset = min(held, book.size)
         report(offset // LOCK_SIZE, book.size // LOCK_SIZE)
     return book_info(header, link.roster)
 

@@ -7,9 +7,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from assent._client.channels.fetching import StatusReader
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
-from assent._client.channels.listing import ChannelList, channel_list, knows_members
+from assent._client.channels.listing import ChannelList, channel_list, invalid_account, knows_members
 from assent._client.channels.results import Channel
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -19,7 +21,7 @@ from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused, one_line
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.features.channels.protocol.requests import Query, Request, Status
+from cluster.features.channels.protocol.requests import BookPiece, PieceTaken, Query, Request, Status
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
 from cluster.protocol.messages.hello import too_old_text
@@ -145,6 +147,17 @@ class HostLink:
             ) from None
         note_appointment(self.connection, self.wallet, answer.appointment)
         return answer
+
+    def send_piece(self, piece: BookPiece, lead: str) -> int:
+        """Send a piece of a book without asking for the status, and return the next offset. Raise as `demand` does."""
+        payload = self._call(Request(replace(piece, brief=True)), NO_ID, MESSAGE_LIFE_MS)
+        try:
+            taken = decode(payload, PieceTaken)
+        except ValueError as fault:
+            raise invalid_account(fault) from None
+        if taken.refused is not None:
+            raise refusal_error(taken.refused, lead)
+        return taken.book_bytes
 
     def _call(self, request: Request, request_id: bytes, life_ms: int) -> bytes:
         """Return the host's reply. If another host has taken over meanwhile, ask that one."""

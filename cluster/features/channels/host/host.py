@@ -14,13 +14,14 @@ from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.offers import offer_rule
 from cluster.features.channels.host.peers import Connection, Peers, partners_in
 from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent, Received
+from cluster.features.channels.host.requests import answer_briefly
 from cluster.features.channels.host.troubles import Trouble, Violation, unexpected
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
 from cluster.features.channels.protocol.payments import AskInvoices, PaymentRequest
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import Query, Request
+from cluster.features.channels.protocol.requests import BookPiece, Query, Request
 from cluster.features.channels.protocol.revisions import encode_for
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
@@ -36,7 +37,7 @@ from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
 from lightning.peer_addresses import Announced
-from lightning.values import decode
+from lightning.values import Value, decode
 from lightning.wire.messages import Pong
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
@@ -121,12 +122,15 @@ class Host:
         due_ms, self._due_ms = self._due_ms, 0
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)
-            self._has_news |= not isinstance(request.asks, Query)
             with self._contained():
-                if (status := self._states.answer(wallet.parts, wallet.answer, request, message)) is not None:
-                    payload = encode_for(status, self._context.versions.revision(header.sender))
-                    with suppress(ValueError):  # too large; the client reports that the host is silent
-                        turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
+                if isinstance(request.asks, BookPiece) and request.asks.brief:
+                    self._due_ms = due_ms
+                    self._reply(message, answer_briefly(wallet.parts, request.asks), turn)
+                else:
+                    self._has_news |= not isinstance(request.asks, Query)
+                    self._reply(
+                        message, self._states.answer(wallet.parts, wallet.answer, request, message), turn
+                    )
         elif header.kind is Kind.CHANNEL_PAYMENTS:
             asks = _read(message, PaymentRequest).asks
             self._has_news |= not isinstance(asks, AskInvoices)
@@ -236,6 +240,12 @@ class Host:
         return actions
 
     # Internals.
+
+    def _reply(self, message: Message, answer: Value | None, turn: Turn) -> None:
+        if answer is not None:
+            payload = encode_for(answer, self._context.versions.revision(message.header.sender))
+            with suppress(ValueError):  # too large; the client reports that the host is silent
+                turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
 
     def _pause_ms(self, now_ms: int) -> int:
         """Note the end of a turn, and return how soon the timers must be checked."""

@@ -10,7 +10,7 @@ from cluster.features.channels.host.ports import Books
 from cluster.features.channels.host.records import Closing, Note, Opening, store
 from cluster.features.channels.host.rollback import check_current
 from cluster.features.channels.host.status import phase_of
-from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
 from cluster.features.channels.protocol.orders import NOT_READY
@@ -21,6 +21,7 @@ from cluster.features.channels.protocol.requests import (
     FundChannel,
     OpenChannel,
     Phase,
+    PieceTaken,
     TryChannel,
 )
 from cluster.protocol.messages.codec import Message
@@ -60,6 +61,14 @@ def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook
     return 0
 
 
+def answer_briefly(wallet: WalletParts, piece: BookPiece) -> PieceTaken:
+    """Store a piece of a book. The largest has 16,513, so this must not depend on the channels."""
+    try:
+        return PieceTaken(about_books(wallet, piece))
+    except Refusal as refusal:
+        return PieceTaken(refused=shown(refusal))
+
+
 def _reserve(wallet: WalletParts, asked: ReserveBook) -> None:
     shelf, unused = wallet.reserved_books, {header.id for header in wallet.unused_books()}
     if asked.book not in unused:
@@ -71,6 +80,12 @@ def _reserve(wallet: WalletParts, asked: ReserveBook) -> None:
 
 
 def _add_piece(wallet: WalletParts, books: Books, piece: BookPiece) -> int:
+    if not piece.is_inner:  # an inner piece only continues an upload with the same header
+        _check_wanted(wallet, piece)
+    return books.add_piece(wallet.group, piece.header, piece.offset, piece.data)
+
+
+def _check_wanted(wallet: WalletParts, piece: BookPiece) -> None:
     group, state = wallet.group, wallet.records.state
     check_header(piece.header, group.network, group.key)
     is_in_use = any(channel.proposal.book == piece.header for channel in state.channels)
@@ -79,7 +94,6 @@ def _add_piece(wallet: WalletParts, books: Books, piece: BookPiece) -> int:
     unused = wallet.unused_books()
     if len(unused) >= MAX_BOOKS and piece.header not in unused and not is_in_use:
         raise Refusal(Trouble.TOO_MANY, f"the host has {MAX_BOOKS} unused books, which is the limit")
-    return books.add_piece(group, piece.header, piece.offset, piece.data)
 
 
 def check_may_open(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None:

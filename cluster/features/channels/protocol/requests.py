@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.reports import BookBits, Dealers
 from cluster.features.channels.protocol.revisions import SINCE_14
+from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
 from lightning.log.state import State
@@ -67,11 +68,24 @@ class Query(Value, frozen=True, tag="query"):
 
 
 class BookPiece(Value, frozen=True, tag="book-piece"):
-    """The bytes of a book's file from `offset` on."""
+    """The bytes of a book's file from `offset` on. With `brief`, the reply is a `PieceTaken` and no status."""
 
     header: BookHeader
     offset: U63
     data: Annotated[bytes, Meta(max_length=BOOK_PIECE_BYTES)]
+    brief: bool = False
+
+    @property
+    def is_inner(self) -> bool:
+        """True if it can neither begin nor complete an upload."""
+        return self.offset > 0 and self.offset + len(self.data) <= 2 * LOCK_SIZE << self.header.bits
+
+
+class PieceTaken(Value, frozen=True):
+    """The offset of a book's next piece, unless this one is refused."""
+
+    book_bytes: U63 = 0
+    refused: Refused | None = None
 
 
 class OpenChannel(Value, frozen=True, tag="open"):
@@ -211,6 +225,6 @@ class Status(Value, frozen=True):
     upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED), SINCE_14] = ()
     """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
-    """A host that sends it also takes `AcceptChannels`, `CheckSpace` and `ReserveBook`."""
+    """A host that sends it also takes `AcceptChannels`, `CheckSpace`, `ReserveBook` and a brief `BookPiece`."""
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
