@@ -7,12 +7,13 @@ from msgspec.structs import replace
 from worlds.channel_client import lay_down
 from worlds.channel_savings import Saver, Unopened
 
+from assent._client.channels import books
 from assent._client.channels.host_link import HostLink
 from cluster.errors import Misbehaviour, Refused
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.process.book_files import BookFiles
-from cluster.features.channels.protocol.requests import BookPiece
+from cluster.features.channels.protocol.requests import BOOK_PIECE_BYTES, BookPiece
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 
 pytestmark = pytest.mark.slow
@@ -52,7 +53,9 @@ def test_inner_pieces_cost_the_host_no_status_no_turn_and_no_look_at_its_books(s
 
 
 def test_an_upload_stays_below_the_coordinators_rate_limit(saver, monkeypatch):
-    allowance = Allowance(10**6, 10**6, DEFAULT_ALLOWANCE.bytes_per_second, 2 * PIECE_BYTES)
+    scale = PIECE_BYTES / BOOK_PIECE_BYTES
+    monkeypatch.setattr(books, "_UPLOAD_BYTES_A_SECOND", scale * books._UPLOAD_BYTES_A_SECOND)
+    allowance = Allowance(10**6, 10**6, scale * DEFAULT_ALLOWANCE.bytes_per_second, 2 * PIECE_BYTES)
     buckets, admitted = PeerBuckets(allowance, time.monotonic()), []
     on_piece(monkeypatch, lambda piece: admitted.append(buckets.admit(len(piece.data), time.monotonic())))
     saver.channel(*DEAL)
