@@ -109,6 +109,9 @@ It lets two nodes that send at about the same time each get the other's newest h
 would miss one whenever their order of arrival changed.
 """
 
+_NEXT_BEAT_MS = 4_500
+"""A node's next regular heartbeat is expected from this long after its last."""
+
 
 class HeadForwarder:
     """Shares the nodes' heartbeats with each other, so that they can detect a node restored from an old backup."""
@@ -119,6 +122,7 @@ class HeadForwarder:
         self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
         self._given: dict[bytes, set[bytes]] = {}
         self._answer_at_ms: dict[bytes, int] = {}
+        self._expected_ms = dict.fromkeys(self._nodes, 0)
         self.frozen: dict[bytes, dict[bytes, int]] = {}
         """By node, the wallets that its latest heartbeat calls frozen, with the monotonic time of that."""
 
@@ -134,7 +138,12 @@ class HeadForwarder:
         kept[message.header.boot_id] = message.signed
         if len(kept) > LIVES_KEPT:
             kept.pop(next(iter(kept)))
-        self._answer_at_ms.setdefault(node, turn.now.monotonic_ms + ANSWER_AFTER_MS)
+        now_ms = turn.now.monotonic_ms
+        is_regular = 0 < self._expected_ms.get(node, 0) <= now_ms
+        self._expected_ms[node] = now_ms + _NEXT_BEAT_MS
+        self._answer_at_ms.setdefault(node, now_ms + ANSWER_AFTER_MS)
+        if is_regular and now_ms < min(self._expected_ms.values()):  # the delay would only cost a wake-up
+            self._answer_at_ms = dict.fromkeys(self._answer_at_ms, now_ms)
 
     def tick(self, turn: Turn) -> int | None:
         """Send the other nodes' heartbeats to each node whose reply is due. Return the next monotonic wake-up time."""
