@@ -195,7 +195,7 @@ def _idle(load: Load) -> Table:
         "ratio",
         f"bar {IDLE_BAR}",
     )
-    notes = (f"Both ran in the same {IDLE_S} s, on regtest, where the chain is polled five times as often.",)
+    notes = (f"Both ran in the same {IDLE_S} s, on regtest, where new blocks are looked for each second.",)
     return Table("channel_idle", title, columns, tuple(map(row, ours)), notes)
 
 

@@ -58,6 +58,10 @@ class CrossChecked:
             raise Disagreement(f"{self.where} do not agree about block {common_tip.height}")
         return common_tip
 
+    def is_quiet(self) -> bool:
+        """Return True if that holds for every backend."""
+        return all(source.is_quiet() for source in self._sources)
+
     def block_at(self, height: int) -> bytes:
         """Return the hash of the block at `height`."""
         return self._sources[0].block_at(height)

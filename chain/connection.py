@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+import select
 import socket
 import time
 from collections.abc import Callable, Iterator
@@ -86,6 +87,8 @@ class PeerConnection:
         self.address, self.where = (host, port), join_address(host, port)
         self.wait_s = connector.timeout_s(host, wait_s)
         self.fee_filter_kvb = 0
+        self.has_announced = False
+        """Set by each `inv`, even if it is skipped. Without `relay`, a node announces only blocks."""
         self._magic = magic_from_network(network.value)
         self._buffer, self._needed = bytearray(), _HEADER_BYTES
         try:
@@ -139,6 +142,14 @@ class PeerConnection:
             return f"{self.where} takes no transactions (it is still downloading the chain)"
         return ""
 
+    def is_quiet(self) -> bool:
+        """Return True if the connection is open, nothing is unread, and `has_announced` is not set."""
+        if self.has_announced or self._buffer or self._socket.fileno() < 0:
+            return False
+        readable = select.poll()
+        readable.register(self._socket, select.POLLIN)
+        return not readable.poll(0)
+
     def send(self, payload: Payload) -> None:
         """Send one message."""
         try:
@@ -156,6 +167,7 @@ class PeerConnection:
                     self.send(Pong(Ping.parse(message.payload).nonce))
                 elif message.command == "feefilter":
                     self.fee_filter_kvb = max(0, FeeFilter.parse(message.payload).feerate)
+            self.has_announced |= message.command == "inv"
             if message.command in commands:
                 return message
         return None

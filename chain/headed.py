@@ -36,6 +36,10 @@ class HeaderBackend:
             f" (if it is a new regtest chain, delete {file})" if network is Network.REGTEST else ""
         )
 
+    def is_quiet(self) -> bool:
+        """Return False, since a backend that does not announce its blocks must be asked."""
+        return False
+
     def block_at(self, height: int) -> bytes:
         """Return the hash of the block at `height`, or empty bytes if it is unknown."""
         return self._header_store.hash_at(height)

@@ -126,12 +126,18 @@ class Nodes(HeaderBackend):
         while True:
             with suppress(_PeerDropped):
                 connections = self._peers.required()
+                for peer in connections:
+                    peer.has_announced = False
                 self._sync_filter_headers(connections, self._common_height(connections))
                 self._peers.agreed()
                 # Not the common height: a peer that lags must not take back blocks that were agreed on before.
                 tip = self._header_store.filtered_tip
                 self._filters.expire(tip.hash)
                 return tip
+
+    def is_quiet(self) -> bool:
+        """Return True if the peers of the last `follow` had the same tip, and have announced nothing since."""
+        return len(set(self._tips.values())) == 1 and all(peer.is_quiet() for peer in self._tips)
 
     @contextmanager
     def _dropping_on_fault(self, peer: PeerConnection) -> Iterator[None]:

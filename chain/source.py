@@ -137,6 +137,9 @@ class Source(Protocol):
     def follow(self) -> Tip:
         """Sync headers and return the new tip."""
 
+    def is_quiet(self) -> bool:
+        """Return True, without a request, if the backend announces blocks and has announced none since `follow`."""
+
     def block_at(self, height: int) -> bytes:
         """Return the hash of the block at `height` in display order, or empty bytes if it is unknown."""
 

@@ -33,7 +33,7 @@ def polling_watches(
     chain: ChainWatch | None,
     node: Node,
     do: Do,
-    looks: Sequence[Callable[[], None]],
+    looks: Sequence[Callable[[], object]],
 ) -> Callable[[], None]:
     """Return a callback that tells the node of a VM clone and of new blocks, and calls `looks`."""
 
@@ -51,16 +51,17 @@ def polling_watches(
 
 def link_watch(
     roster: Roster, endpoints: Mapping[bytes, NodeEndpoint], report: Callable[[str, str], None]
-) -> Callable[[], None]:
-    """Return a callback that reports each connection's new state, but not each retry of one that is refused."""
+) -> Callable[[], bool]:
+    """Return a callback that reports each connection's new state, but no retries, and says whether all are up."""
     reported = dict.fromkeys(endpoints, "connecting")
 
-    def look() -> None:
+    def look() -> bool:
         for identity, before in reported.items():
             state = endpoints[identity].state.value
             if state != before and (before, state) != ("refused", "connecting"):
                 reported[identity] = state
                 report(roster.name_of(identity), state)
+        return all(state == "connected" for state in reported.values())
 
     return look
 
@@ -74,14 +75,14 @@ def carrier_watch(
 ) -> Callable[[], None]:
     """Return a callback that exchanges roster changes with a new coordinator, once the owner has named one."""
     carrier: NodeCarrier | None = None
-    due_s = 0.0
+    due_s, file = 0.0, party.datadir.carrier_file
 
     def look() -> None:
         nonlocal carrier, due_s
         if time.monotonic() < due_s:
             return
         due_s = time.monotonic() + CARRIER_LOOK_S
-        if carrier is None and party.datadir.carrier_file.exists():
+        if carrier is None and file.exists():
             with suppress(StateError), node.parts.guard():  # after an upgrade on disk, this needs a restart
                 from cluster.features.pairing.process import carrier as late
 

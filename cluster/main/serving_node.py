@@ -140,9 +140,12 @@ class _NodeProcess:
         node.parts.add(FollowWhenAsked(node, party.datadir, stack, has_backend=bool(party.config.chain)))
         chain = _watch(party, node, stack)
         oracle_status = _oracle(party, keys, node, chain, stack, reports.oracle)
-        channels = MemberWatch(party, node, keys.transport().secret, self._do, stack, chain)
+        channels = MemberWatch(
+            party, node, keys.transport().secret, self._do, stack, chain, copies.pollables()
+        )
+        are_up, carrier_file = link_watch(node.roster, endpoints, reports.link), party.datadir.carrier_file
         looks = (
-            link_watch(node.roster, endpoints, reports.link),
+            are_up,
             carrier_watch(party, node, keys, self._do, stack),
             channels.look,
             config_watch(party.datadir, node.settings),
@@ -158,6 +161,7 @@ class _NodeProcess:
             idle=self._idle_work(node, archive, mirror),
             transcript=transcript_at(self._transcript, node.me, stack),
         )
+        self._driver.is_at_rest = lambda: channels.is_at_rest() and are_up() and not carrier_file.exists()
 
         def status() -> dict[str, object]:
             return {

@@ -64,6 +64,8 @@ class ChainWatch:
         self._confirmed: Now | None = None
         self.confirmed: Now | None = None
         """When the backend last confirmed the report that `news` returned, or None during a first scan or a rescan."""
+        self.listeners: list[Callable[[], None]] = []
+        """The thread calls these when `news` has a new report."""
         self._closing, self._wake, self._next_poll = threading.Event(), threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="chain", daemon=True)
         self._thread.start()
@@ -74,6 +76,11 @@ class ChainWatch:
         news = self._news.pop() if self._news else None
         self.confirmed = confirmed
         return news
+
+    @property
+    def has_news(self) -> bool:
+        """True if `news` would return a report."""
+        return bool(self._news)
 
     @property
     def trouble(self) -> str:
@@ -107,12 +114,17 @@ class ChainWatch:
                 )
                 if isinstance(fault, Disagreement) and self._reported != self._fault:
                     self._reported = self._fault
-                    self._news.append(ChainReport("", fault=self._fault))
+                    self._tell(ChainReport("", fault=self._fault))
                 self._disconnect()
             polled.set()
             self._wake.wait(_POLL_INTERVAL_S)
             self._wake.clear()
         self._disconnect()
+
+    def _tell(self, report: ChainReport) -> None:
+        self._news.append(report)
+        for listener in self.listeners:
+            listener()
 
     def _disconnect(self) -> None:
         if self._source is not None:
@@ -139,7 +151,7 @@ class ChainWatch:
                 return
             tip, on_chain[wallet_id] = synced
         sixth_ms = source.time_at(max(source.first, tip.height - 5)) * 1000
-        self._news.append(
+        self._tell(
             ChainReport(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain, sixth_ms=sixth_ms)
         )
         self._reported, self._confirmed = state, began

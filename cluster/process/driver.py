@@ -311,11 +311,11 @@ class Driver:
 
     def _poll(self, wake: socket.socket, control: ControlServer | None) -> bool:
         """Wait for a message or a timer. Return True if the control socket has a new or open connection."""
-        links = tuple(self._links.pollables())
         control_fds = control.pollables() if control is not None else ()
         if self._idle_in_ms is None:
             rested, self._rests = self._rests, len(control_fds) <= 1 and self.is_at_rest()
             self._idle_in_ms = IDLE_AFTER_MS if rested and not self._rests else None
+        links = tuple(self._links.pollables())  # `is_at_rest` may have replaced a socket
         timeout_ms = self._poll_timeout_ms()
         if self._idle_in_ms is not None:
             pause_ms = self._idle_from_ms - self._clock().monotonic_ms
@@ -324,8 +324,9 @@ class Driver:
         if ready:
             # At rest, input is a heartbeat or the like, which leaves no background work unless it is stored.
             self._idle_in_ms = None if self._rests else IDLE_AFTER_MS
-        elif self._idle_in_ms is not None:
+        elif self._idle_in_ms is not None or self._is_idle_work_overdue():
             self._idle_in_ms = 0 if self._idle() else None
+            self._rests &= self._idle_in_ms is None
             self._idle_from_ms = self._clock().monotonic_ms + IDLE_EVERY_MS if self._idle_in_ms is None else 0
         if (wake.fileno(), select.POLLIN) in ready:
             with suppress(BlockingIOError):
@@ -334,6 +335,10 @@ class Driver:
         return len(control_fds) > 1 or any(
             descriptor == control_fds[0][0] for descriptor, _ in ready if control_fds
         )
+
+    def _is_idle_work_overdue(self) -> bool:
+        """Some work becomes due by time alone, so a loop at rest looks for it when a timer has woken it anyway."""
+        return self._rests and self._clock().monotonic_ms >= self._idle_from_ms + RESTING_POLL_MS // 2
 
     def _poller(
         self, wake: int, links: tuple[Pollable, ...], control_fds: tuple[tuple[int, int], ...]

@@ -39,6 +39,10 @@ class CopyWatch:
         """True if this process is listening for VM clone events. Not every hypervisor sends such events."""
         return self._socket is not None
 
+    def pollables(self) -> tuple[int, ...]:
+        """Return the descriptor that becomes readable when `copied` has something to read."""
+        return () if self._socket is None else (self._socket.fileno(),)
+
     def copied(self) -> bool:
         """Return True if the kernel has reported since the previous call that this VM was cloned or restored."""
         if self._socket is None:

@@ -8,7 +8,7 @@ from itertools import repeat
 from pathlib import Path
 
 import pytest
-from btclib.p2p import GetHeaders, Headers, Reject, Verack
+from btclib.p2p import GetHeaders, Headers, Inv, Inventory, InventoryType, Reject, Verack
 from coincurve import PublicKey
 from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer, a_chain
@@ -141,3 +141,16 @@ def test_the_rate_is_that_of_the_middle_block(tmp_path: Path) -> None:
         nodes.follow()
         assert nodes.rate() == 300 / blocks[2].transactions[1].vsize
         nodes.close()
+
+
+def test_nodes_are_not_quiet_after_an_announcement_that_a_request_has_skipped(tmp_path: Path) -> None:
+    with PaperPeer(BLOCKS) as peer, closing(Nodes(tmp_path / "h", Network.REGTEST, [peer.place])) as nodes:
+        assert not nodes.is_quiet()
+        honest, block = peer._getheaders, Inv([Inventory(InventoryType.MSG_BLOCK, bytes(32))])
+        peer.answers["getheaders"] = lambda asked: [block, *honest(asked)]
+        nodes.follow()
+        assert not nodes.is_quiet()
+        peer.answers["getheaders"] = honest
+        nodes.follow()
+        assert nodes.is_quiet()
+    assert not nodes.is_quiet()

@@ -58,6 +58,7 @@ def connect_coordinator(
 
 
 def _await_node(datadir: DataDir, address: CoordinatorAddress) -> None:
+    Node(datadir).members()  # a node at rest looks for the file only when it wakes
     deadline = time.monotonic() + (ONION_REPLY_S if is_onion(address.endpoint) else CONNECT_S)
     while not _knows(known_board(datadir), address) and time.monotonic() < deadline:
         time.sleep(0.2)

@@ -78,6 +78,11 @@ class MemberLinks:
         """Return the endpoints at which members have proven their keys to us."""
         return {key: self._fellows[key].endpoint for key, link in self._outgoing.items() if link.handshakes}
 
+    def is_at_rest(self) -> bool:
+        """Return True if all our connections are up, and `take_new` has returned them."""
+        links = self._outgoing.items()
+        return all(link.connected() and link.handshakes == self._handshakes[key] for key, link in links)
+
     def take_new(self) -> set[bytes]:
         """Return the listeners to which a connection was made since the last call.
 

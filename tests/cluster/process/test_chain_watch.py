@@ -198,3 +198,10 @@ def test_another_thread_can_have_the_coins_read_at_once(
         watching.spend(which)
         watching.watch.catch_up()
         assert watching.watch.news().height == watching.chain.follow().height
+
+
+def test_listeners_are_called_once_a_report_can_be_taken(watching: Watching) -> None:
+    reports = []
+    watching.watch.listeners.append(lambda: reports.append(watching.watch.news()))
+    watching.spend(0)
+    eventually(lambda: reports and reports[-1].height == watching.chain.follow().height)

@@ -338,3 +338,23 @@ def test_the_clocks_tell_how_long_the_machine_slept(monkeypatch: pytest.MonkeyPa
     since_boot = time.clock_gettime_ns
     monkeypatch.setattr("time.clock_gettime_ns", lambda clock: since_boot(clock) + 60_000_000_000)
     assert 59_900 <= system_clock().asleep_ms - before <= 60_100
+
+
+def test_a_loop_at_rest_still_finds_background_work_that_only_time_makes_due() -> None:
+    machine, clock, looks = Script(Step(wake_at_ms=0)), Hands(), []
+    machine.tick_step = machine.first
+
+    def pass_a_second() -> None:
+        clock.ms += 1_000
+
+    driver = Driver(
+        machine,
+        Notes([]),
+        Wire([]),
+        clock=clock,
+        on_turn=pass_a_second,
+        idle=lambda: bool(looks.append(clock.ms)),
+    )
+    driver.is_at_rest = lambda: True
+    driver.run(until=lambda: clock.ms > 8_000)
+    assert looks == [1_000, 4_000, 7_000]

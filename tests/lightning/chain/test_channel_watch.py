@@ -13,6 +13,7 @@ from worlds.ports import free_port
 from worlds.waiting import polls
 
 from chain.branches import proven_transaction
+from chain.nodes import Nodes
 from cluster.features.channels.process import watch as channel_watch
 from cluster.features.channels.process.fellow_prover import Asked, FellowProver
 from cluster.features.channels.process.watch import ChannelWatch
@@ -142,3 +143,24 @@ def test_a_backend_that_is_down_is_named_and_gives_no_view(tmp_path):
     with closing(Watched(tmp_path, NodeBackend(f"127.0.0.1:{free_port()}"), None)) as node:
         node.until(lambda: "127.0.0.1" in node.watch.trouble)
         assert node.sight() is None
+
+
+@pytest.mark.parametrize("sign", ["announcement", "other thread", "none"])
+def test_a_quiet_thread_finds_a_block_by_any_sign_or_after_its_longest_pause(
+    core, tmp_path, monkeypatch, sign
+):
+    monkeypatch.setattr(channel_watch, "REGTEST_POLL_S", 0.02)
+    monkeypatch.setattr(channel_watch, "QUIET_S", 0.5 if sign == "none" else 10**6)
+    real, answers = Nodes.is_quiet, []
+
+    def is_quiet(nodes):
+        answers.append(sign != "announcement" or real(nodes))
+        return answers[-1]
+
+    monkeypatch.setattr(Nodes, "is_quiet", is_quiet)
+    with closing(Watched(tmp_path, NodeBackend(core.node.where), core.node)) as node:
+        node.until(lambda: answers[-3:] == [True] * 3)
+        core.node.mine(1)
+        if sign == "other thread":
+            node.watch.hurry()
+        node.until(lambda: node.world.report().tip == core.node("getblockcount"))

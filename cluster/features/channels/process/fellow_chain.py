@@ -42,20 +42,28 @@ class FellowChain(Part):
         datadir: DataDir,
         offer: ChainOffer,
         connect: Callable[[], Source],
+        on_answer: Callable[[], None] = lambda: None,
     ) -> None:
         self._node, self._channels, self._datadir = node, channels, datadir
         self._offer = replace(offer, oracle=node.attester[0] if node.attester else None)
-        self._prover = FellowProverThread(connect)
+        self._prover = FellowProverThread(connect, on_answer)
         channels.fellows.on(ChainTalk, self._receive, per_s=_ITEMS_PER_S)
         channels.fellows.on_link.append(self._linked)
         node.parts.add(self)
 
     @classmethod
-    def of(cls, node: Node, channels: ChannelHandler, datadir: DataDir, config: Config) -> FellowChain:
+    def of(
+        cls,
+        node: Node,
+        channels: ChannelHandler,
+        datadir: DataDir,
+        config: Config,
+        on_answer: Callable[[], None],
+    ) -> FellowChain:
         """Start the exchange with the chain backends that `config` names, which may be none."""
         has_blocks = not all(isinstance(backend, ElectrumBackend) for backend in config.chain)
         connect = partial(connect_backends, datadir.headers_file, config.network, config.chain, config.socks)
-        return cls(node, channels, datadir, ChainOffer(0, bool(config.chain), has_blocks), connect)
+        return cls(node, channels, datadir, ChainOffer(0, bool(config.chain), has_blocks), connect, on_answer)
 
     @property
     def has_answers(self) -> bool:

@@ -89,8 +89,8 @@ class FellowProver(Prover):
 class FellowProverThread:
     """Starts at the first query. Fellows take turns, so that a hostile one cannot keep it from the others."""
 
-    def __init__(self, connect: Callable[[], Source]) -> None:
-        self._prover = FellowProver(connect)
+    def __init__(self, connect: Callable[[], Source], on_answer: Callable[[], None] = lambda: None) -> None:
+        self._prover, self._on_answer = FellowProver(connect), on_answer
         self._queued: dict[bytes, deque[Asked]] = {}
         self.answered = SimpleQueue[tuple[Asked, ChainAnswer | BranchesAnswer]]()
         self._changed, self._is_closed = Condition(), False
@@ -131,4 +131,5 @@ class FellowProverThread:
                 )
                 self._prover.close()
             self.answered.put((asked, answer))
+            self._on_answer()
         self._prover.close()

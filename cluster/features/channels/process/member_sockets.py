@@ -61,6 +61,15 @@ class MemberSockets:
             self._visit(partial(self._addresses.listen, own))
         self._report_links()
 
+    def is_at_rest(self) -> bool:
+        """Return True if no port or connection must be tried again, and `look` has missed no change."""
+        if self._listen_at_s is not None or self._addresses.endpoints() != self._endpoints:
+            return False
+        return (self._states(), self.links.reached()) == self._seen and self.links.is_at_rest()
+
+    def _states(self) -> dict[bytes, LinkState]:
+        return {key: LinkState(state.value) for key, state in self.links.states().items()}
+
     def _follow_fellows(self) -> None:
         if (endpoints := self._addresses.endpoints()) != self._endpoints:
             self._endpoints = endpoints
@@ -82,8 +91,7 @@ class MemberSockets:
         return ""
 
     def _report_links(self) -> None:
-        states = {key: LinkState(state.value) for key, state in self.links.states().items()}
-        reached, new = self.links.reached(), self.links.take_new()
+        states, reached, new = self._states(), self.links.reached(), self.links.take_new()
 
         def report(turn: Turn) -> None:
             self._addresses.see_links(states, reached, new)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -15,11 +14,7 @@ from cluster.process.party import Party
 from cluster.protocol.machine.parts import RESTART_NEEDED
 
 if TYPE_CHECKING:
-    from cluster.features.channels.process.disk_watch import DiskWatch
-    from cluster.features.channels.process.fellow_chain import FellowChain
-    from cluster.features.channels.process.member_sockets import MemberSockets
-    from cluster.features.channels.process.watch import ChannelWatch
-    from cluster.features.channels.signer.handler import ChannelHandler
+    from cluster.features.channels.process.member_process import MemberProcess
     from cluster.process.chain_watch import ChainWatch
     from cluster.signer.node.node import Node
 
@@ -37,71 +32,50 @@ class MemberWatch:
         do: Do,
         stack: ExitStack,
         chain: ChainWatch | None = None,
+        alerts: tuple[int, ...] = (),
     ) -> None:
+        """`alerts` are further descriptors that each turn reads, and that must wake a member at rest."""
         self._party, self._node, self._do, self._stack = party, node, do, stack
-        self._secret_key, self._chain = secret_key, chain
-        self._channels: ChannelHandler | None = None
-        self._watch: ChannelWatch | None = None
-        self._disk: DiskWatch | None = None
-        self._shared: FellowChain | None = None
-        self._sockets: MemberSockets | None = None
+        self._secret_key, self._chain, self._alerts = secret_key, chain, alerts
+        self._process: MemberProcess | None = None
 
     @property
     def trouble(self) -> str:
         """Why the thread cannot see the chain or broadcast, or ""."""
-        return "" if self._watch is None else self._watch.trouble
+        return self._process.watch.trouble if self._process and self._process.watch else ""
 
     def pollables(self) -> Iterable[Pollable]:
         """Return the sockets to poll for reading."""
-        has_failed = CHANNELS in self._node.parts.failed
-        news = () if self._watch is None or has_failed else (self._watch.news.fileno(),)
-        return () if self._sockets is None else (*self._sockets.links.pollables(), *news)
+        return () if self._process is None else (*self._process.pollables(), *self._alerts)
 
     def receive(self) -> list[Arrived]:
         """Return the messages received from other members."""
-        return [] if self._sockets is None else self._sockets.links.receive()
+        return [] if self._process is None else self._process.links.receive()
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
         """Send a message to another member. Return False if the addressee is none."""
-        return self._sockets is not None and self._sockets.links.send(addressee, letter, signature)
+        return self._process is not None and self._process.links.send(addressee, letter, signature)
+
+    def is_at_rest(self) -> bool:
+        """Return True if this is a member for which `look` can wait for input, or for the node's next timer."""
+        return self._process is not None and self._process.is_at_rest()
 
     def look(self) -> None:
         """Call this between steps, so that nothing is broadcast before it is stored."""
-        if self._node.channel_duties is None or CHANNELS in self._node.parts.failed:
-            return
-        if self._channels is None:
-            try:
-                with self._node.parts.guard():
-                    self._start()
-            except StateError as error:
-                if error.code != RESTART_NEEDED:
-                    raise
-                self._node.parts.failed.append(CHANNELS)
-                return
-        if self._channels is None or self._sockets is None or self._shared is None:
-            return
-        self._sockets.look()
-        if self._disk is not None:
-            for member in self._channels.members.values():
-                member.membership.disk = self._disk.look(time.monotonic())
-        if self._shared.has_answers:
-            self._do(self._node.tick)
-        members = [(member.membership.wallet, member.claiming) for member in self._channels.members.values()]
-        if self._watch is not None and self._watch.exchange(members):
-            self._do(self._node.tick)
+        if self._process is None and self._node.channel_duties and CHANNELS not in self._node.parts.failed:
+            self._start(self._party, self._node)
+        if self._process is not None:
+            self._process.look()
 
-    def _start(self) -> None:
-        from cluster.features.channels.process import disk_watch, fellow_chain, member_sockets, watch
-        from cluster.features.channels.signer.part import channels_of
+    def _start(self, party: Party, node: Node) -> None:
+        try:
+            with node.parts.guard():
+                from cluster.features.channels.process.member_process import MemberProcess
 
-        node, party, stack = self._node, self._party, self._stack
-        self._channels = channels_of(node)
-        assert self._channels is not None
-        self._disk = disk_watch.DiskWatch(party.store, party.config.network)
-        self._sockets = member_sockets.MemberSockets(node, party.config, self._secret_key, self._do)
-        stack.callback(self._sockets.links.close)
-        self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)
-        stack.callback(self._shared.close)
-        if self._chain is not None:
-            self._watch = watch.ChannelWatch(party.datadir, party.config, self._chain.catch_up)
-            stack.callback(self._watch.close)
+                self._process = MemberProcess(
+                    party, node, self._secret_key, self._do, self._stack, self._chain
+                )
+        except StateError as error:
+            if error.code != RESTART_NEEDED:
+                raise
+            node.parts.failed.append(CHANNELS)

@@ -6,39 +6,40 @@ The thread has its own connection to the node's chain backend. It takes the wall
 
 from __future__ import annotations
 
-import socket
 import threading
 import time
 from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Source, Tip
 from cluster.errors import ClusterError
 from cluster.features.channels.process.broadcast_attempts import Attempt, summarise
 from cluster.features.channels.process.scan import ChannelScan
+from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
+from cluster.features.channels.signer.claiming import Claiming
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.protocol.machine.step import Now
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import fee_coins_of
 from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
-if TYPE_CHECKING:
-    from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
-    from cluster.features.channels.signer.claiming import Claiming
-    from cluster.protocol.wallets.wallet import Wallet
+__all__ = ["ChannelWatch", "Members"]
 
-__all__ = ["ChannelWatch"]
+Members = Sequence[tuple[Wallet, Claiming]]
 
 POLL_S, REGTEST_POLL_S = 5.0, 1.0
 """The pause between two looks at the chain. On regtest, blocks come on demand and somebody is waiting."""
+
+QUIET_S = 20.0
+"""The longest pause while a backend that announces blocks is silent. The view must stay fresh, and it may be gone."""
 
 _MAX_FEERATE = 2**32 - 1
 
@@ -51,23 +52,27 @@ class _Followed:
     wallet_db: WalletDb
     offers: dict[bytes, Attempt] = field(default_factory=dict)
     refused: dict[Outpoint, int] = field(default_factory=dict)
-    coins_version: object = None
+    coins_version: tuple[object, object] = None, None
     coins: tuple[tuple[WalletCoin, ...], dict[bytes, int]] = field(default_factory=lambda: ((), {}))
     sight: Sight | None = None
+
+    def is_quiet(self) -> bool:
+        is_current = self.sight is not None and self.sight.refused == self.refused
+        return is_current and not self.offers and self.wallet_db.version() == self.coins_version[0]
 
 
 class ChannelWatch:
     """Runs a thread until `close` is called. The node's event loop calls `exchange` in each iteration."""
 
     def __init__(
-        self, datadir: DataDir, config: Config, read_coins: Callable[[], None] = lambda: None
+        self,
+        datadir: DataDir,
+        config: Config,
+        read_coins: Callable[[], None] = lambda: None,
+        on_news: Callable[[], None] = lambda: None,
     ) -> None:
-        """Start the thread, which connects to the backends of `config`. It calls `read_coins` for each new tip."""
-        self._read_coins, self._tip = read_coins, b""
-        self.news, self._teller = socket.socketpair()
-        """`news` becomes readable when `exchange` has a new view."""
-        self.news.setblocking(False)
-        self._teller.setblocking(False)
+        """Start the thread. It calls `read_coins` for each new tip, and `on_news` when `exchange` has news."""
+        self._read_coins, self._on_news, self._tip = read_coins, on_news, b""
         self._datadir, self._config = datadir, config
         self._poll_s = REGTEST_POLL_S if config.network == "regtest" else POLL_S
         # Each of these mappings is written by one thread only, and replaced as a whole.
@@ -87,18 +92,15 @@ class ChannelWatch:
         self._thread = threading.Thread(target=self._run, name="channels", daemon=True)
         self._thread.start()
 
-    def exchange(self, members: Sequence[tuple[Wallet, Claiming]]) -> bool:
+    def exchange(self, members: Members) -> bool:
         """Hand the members' work to the thread, and its views to them. Return True if the node should tick.
 
         Call it only when the records of all steps so far are committed.
         """
-        work = {wallet.wallet_id: (wallet.public, claiming.chain_work()) for wallet, claiming in members}
-        if work != self._work:
+        if (work := _work_of(members)) != self._work:
             self._work = work
             self._wake.set()
         has_news = False
-        with suppress(OSError):
-            self.news.recv(64)
         for wallet, claiming in members:
             if (seen := self._sights.get(wallet.wallet_id)) is not None:
                 claiming.see(*seen)
@@ -109,13 +111,19 @@ class ChannelWatch:
             claiming.broadcasts = broadcasts
         return has_news
 
+    def has_work_of(self, members: Members) -> bool:
+        """Return True if `exchange` would hand the thread nothing new."""
+        return _work_of(members) == self._work
+
+    def hurry(self) -> None:
+        """Make the thread look at the chain now. Any thread may call this."""
+        self._wake.set()
+
     def close(self) -> None:
         """Stop the thread. Safe to call twice."""
         self._closing.set()
         self._wake.set()
         self._thread.join(2)
-        self.news.close()
-        self._teller.close()
 
     def _run(self) -> None:
         while not self._closing.is_set():
@@ -129,8 +137,19 @@ class ChannelWatch:
                 self.trouble = str(fault) if is_known else unexpected
                 self._disconnect()
             if not has_more:
-                self._wake.wait(self._poll_s)
+                self._pause()
         self._disconnect()
+
+    def _pause(self) -> None:
+        end_s = time.monotonic() + QUIET_S
+        with suppress(Exception):  # the look that follows meets the fault again, and reports it
+            while not self._wake.wait(self._poll_s) and time.monotonic() < end_s and self._is_quiet():
+                pass
+
+    def _is_quiet(self) -> bool:
+        """Return True if there is no sign of a new block or coin, and nothing is being broadcast."""
+        is_silent = self._source is not None and self._source.is_quiet()
+        return is_silent and all(followed.is_quiet() for followed in self._followed.values())
 
     def _connect(self) -> Source:
         config = self._config
@@ -159,7 +178,7 @@ class ChannelWatch:
                 self._show(wallet_id, self._sight(source, tip, followed, work), began)
             finally:  # an exit must go out even if the backend cannot serve the scan
                 has_more |= _broadcast(source, tip, followed, work)
-                self._broadcasts = {**self._broadcasts, wallet_id: summarise(followed.offers)}
+                self._show_broadcasts(wallet_id, summarise(followed.offers))
         offers = (offer for followed in self._followed.values() for offer in followed.offers.values())
         self.trouble = next((offer.outage for offer in offers if offer.outage), self._rate_failure)
         return has_more
@@ -167,8 +186,12 @@ class ChannelWatch:
     def _show(self, wallet_id: bytes, sight: Sight, began: Now) -> None:
         self._sights = {**self._sights, wallet_id: (sight, began)}
         if sight is not self._given.get(wallet_id):
-            with suppress(OSError):  # the node has stopped, or has yet to read earlier news
-                self._teller.send(b"\0")
+            self._on_news()
+
+    def _show_broadcasts(self, wallet_id: bytes, broadcasts: Broadcasts) -> None:
+        if broadcasts != self._broadcasts.get(wallet_id):
+            self._broadcasts = {**self._broadcasts, wallet_id: broadcasts}
+            self._on_news()
 
     def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
         if wallet_id not in self._followed:
@@ -201,6 +224,10 @@ class ChannelWatch:
                     f"no fee rate for channels: {fault}",
                 )
         return self._rate[1]
+
+
+def _work_of(members: Members) -> dict[bytes, tuple[PublicWallet, ChainWork]]:
+    return {wallet.wallet_id: (wallet.public, claiming.chain_work()) for wallet, claiming in members}
 
 
 def _read_coins(wallet_db: WalletDb, work: ChainWork) -> tuple[tuple[WalletCoin, ...], dict[bytes, int]]:

@@ -111,6 +111,7 @@ def test_a_port_that_is_taken_is_told_once_stops_nothing_and_is_tried_again():
             clock[0] += RETRY_S
         [notice] = [notice for notice in world.seats[name].told if notice.code == "cannot-listen"]
         assert f"{port}: address already in use" in notice.text
+        assert not sockets.is_at_rest()
         world.run(ms=1_000)
         assert [each.address.is_down for each in world.status().addresses] == [True]
         assert len(world.status().awake) == len(world.node_names)
@@ -120,3 +121,15 @@ def test_a_port_that_is_taken_is_told_once_stops_nothing_and_is_tried_again():
         assert [(each.address.endpoint, each.address.is_down) for each in world.status().addresses] == [
             ("tcp://home.example:1", False)
         ]
+
+
+def test_links_rest_only_while_every_connection_is_up_and_greeted(member):
+    where = endpoint()
+    office = member(OFFICE, home=where)
+    assert not office.is_at_rest()
+    with closing(member(HOME, where, office="")):
+        until(lambda: office.states()[HOME] is LinkState.CONNECTED)
+        assert not office.is_at_rest()
+        greet(office, HOME)
+        assert office.is_at_rest()
+    until(lambda: not office.is_at_rest())
