@@ -165,8 +165,10 @@ class RebuildingHandler:
         need them.
         """
         for node, held in self._lists.items():
-            free_slots = max(0, ASKED_AT_ONCE - sum(entry.node == node for entry in self._asked.values()))
             lacking = [entry.wallet_id for entry in held.wallets if self._wallets.lacks(entry.wallet_id)]
+            if not lacking and not held.requests:
+                continue
+            free_slots = max(0, ASKED_AT_ONCE - sum(entry.node == node for entry in self._asked.values()))
             wallets = [entry for entry in lacking if entry not in self._asked][:free_slots]
             wanted = [
                 entry

@@ -52,6 +52,8 @@ class Context:
     own_key: NodeKey | None = None
     """The node key that derives from this coordinator's seed. `key` may be an earlier host's."""
     graph: Graph = field(default_factory=Graph)
+    now_ms: int = 0
+    """The time of the current turn on the monotonic clock."""
     _turn: Turn | None = None
     _started_ms: int = 0
     _alarms: set[int] = field(default_factory=set)
@@ -60,18 +62,13 @@ class Context:
         """Make `turn` the one to which records and messages go."""
         if self._turn is None:
             self._started_ms = turn.now.monotonic_ms
-        self._turn = turn
+        self._turn, self.now_ms = turn, turn.now.monotonic_ms
 
     @property
     def turn(self) -> Turn:
         """The current turn. A job must not keep it across a `yield`."""
         assert self._turn is not None
         return self._turn
-
-    @property
-    def now_ms(self) -> int:
-        """The time on the monotonic clock."""
-        return self.turn.now.monotonic_ms
 
     @property
     def is_settled(self) -> bool:

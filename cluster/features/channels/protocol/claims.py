@@ -149,6 +149,8 @@ class ClaimLeader:
 
     def _next(self, now_ms: int) -> tuple[int, _Output] | None:
         """Return a member and its longest waiting claim. Members take turns at an output, which has one nonce."""
+        if not any(self._wishes.values()):
+            return None
         busy = Counter(attempt.member for attempt in self._attempts.values())
         ready = {
             member: dict.fromkeys(
