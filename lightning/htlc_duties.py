@@ -26,6 +26,9 @@ from lightning.views import ClaimKind, HtlcClue
 SIZE_RATIO = 8
 """How much smaller than the largest an HTLC in one second-level transaction may be."""
 
+LARGE_SATS = 100_000
+"""An HTLC of this size can pay 300 sat/vB for its own input and output, so it may join any larger one."""
+
 PastHtlc = tuple[bool, bytes, int]
 """Of an HTLC output on an earlier commitment of the peer: whether we offered it, its hash, and its expiry."""
 
@@ -41,6 +44,8 @@ class Knowledge(Struct, frozen=True):
     accepted: Container[bytes]
     past: Callable[[int], Iterable[PastHtlc]]
     shown: Mapping[bytes, Mapping[int, HtlcClue]]
+    joins_large: bool = False
+    """True from version 4 of the rules, when all members know `LARGE_SATS`."""
 
     def is_owed(self, htlc: Htlc | HtlcClue) -> bool:
         """Return True if the peer's HTLC is ours to claim, now or once its preimage is known."""
@@ -222,7 +227,7 @@ _KINDS = {
 """By whether the commitment is ours, and whether the HTLC is."""
 
 
-def second_level_due(duties: Sequence[Duty], tip: int) -> list[Duty]:
+def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> list[Duty]:
     """Return the next HTLC-success and the next HTLC-timeout transaction, each for as many HTLCs as fit.
 
     One wallet coin pays for one transaction in a block, which would be too slow for many HTLCs. Every member must
@@ -235,12 +240,14 @@ def second_level_due(duties: Sequence[Duty], tip: int) -> list[Duty]:
     # The peer's signatures fix the lock time. The largest goes first, since a small one may never pay its fee.
     timeouts.sort(key=lambda duty: (-duty.secured_sats, duty.locktime))
     timeouts = [duty for duty in timeouts if duty.locktime == timeouts[0].locktime]
-    return [_joined(alike) for alike in (successes, timeouts) if alike]
+    return [_joined(alike, joins_large) for alike in (successes, timeouts) if alike]
 
 
-def _joined(duties: Sequence[Duty]) -> Duty:
+def _joined(duties: Sequence[Duty], joins_large: bool) -> Duty:
     # Many small HTLCs would use up the fee that a large one can afford. They follow in the next transaction.
     largest_sats = max(duty.secured_sats for duty in duties)
+    if joins_large:  # a payer could else choose sizes that take more transactions than blocks are left
+        largest_sats = min(largest_sats, SIZE_RATIO * LARGE_SATS)
     chosen = [duty for duty in duties if duty.secured_sats * SIZE_RATIO >= largest_sats][:MAX_HTLCS]
     return replace(
         chosen[0],

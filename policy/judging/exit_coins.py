@@ -14,7 +14,7 @@ FEE_COINS = 3
 """The most wallet coins that pay for one commitment."""
 
 EXITS_PER_COIN = 8
-"""A coin pays for one transaction in a block, and an exit needs two. So these take 16 of an HTLC's last 36 blocks."""
+"""A coin pays for one transaction in a block, and an exit needs two to four: at most 32 of an HTLC's last 36."""
 
 _COMMITMENT_WEIGHT, _HTLC_WEIGHT = 968, 172
 _CHILD_WEIGHT, _COIN_WEIGHT = 444, 230

@@ -29,7 +29,7 @@ LIFE_BLOCKS, COIN_SATS = 147, 10_000_000
 class Crowd(Many):
     """`revealed` has the preimages that silent peers have got."""
 
-    def __init__(self, channels, coins=1):
+    def __init__(self, channels, coins=1, sats=500_000):
         super().__init__(2, 3, books=channels)
         self.blocks.unspent.clear()
         coin = Output(COIN_SATS, self.wallet.public.script(WalletPath(0, 0)))
@@ -39,32 +39,39 @@ class Crowd(Many):
         for count, peer in enumerate(self.peers, 1):
             self.use(peer)
             self.connect()
-            peer.open(500_000)
+            peer.open(sats)
             self.wait(lambda count=count: len(self.blocks.mempool) == count)
         self.mine(6)
         for peer in self.peers:
             peer.confirm()
         self.wait(lambda: all(peer.is_ready for peer in self.peers))
 
-    def pay_at_once(self, peers):
-        for peer, invoice in [(peer, self.invoice(100_000_000)) for peer in peers]:
-            peer.pay(invoice.invoice, self.blocks.tip + LIFE_BLOCKS)
+    def pay_at_once(self, peers, amounts_sats=(100_000,), blocks=LIFE_BLOCKS):
+        for peer, invoice in [(peer, self.invoice(1_000 * sats)) for peer in peers for sats in amounts_sats]:
+            peer.pay(invoice.invoice, self.blocks.tip + blocks, sign=False)
+        for peer in peers:
+            peer.add()
         self.run(ms=5_000)
 
-    def take_preimages(self, peers):
+    def take_preimages(self, peers, *terms):
         for peer in peers:
 
             def fall_silent(fulfil, peer=peer):
                 self.revealed.add(fulfil.preimage)
-                peer.receive = lambda message: None
+                peer.receive = lambda message: (
+                    isinstance(message, type(fulfil)) and fall_silent(message, peer)
+                )
 
             peer._on_UpdateFulfillHtlc = fall_silent
-        self.pay_at_once(peers)
+        self.pay_at_once(peers, *terms)
 
-    def lost(self):
+    def lost(self, also_closed=()):
         """Mine to the expiry, no commitment without its child, and count the HTLCs that are not claimed."""
         self.feerate, chain, unclaimed = 6_250, self.blocks, set(self.revealed)
         self.mine(LIFE_BLOCKS - EXIT_BLOCKS)
+        for channel in also_closed:
+            self.channel_id = channel.id
+            self.close(force=True)
         self.run(ms=15_000)
         for _ in range(EXIT_BLOCKS):
             self.run(ms=2_000)
@@ -98,15 +105,42 @@ def test_without_the_rule_htlcs_expire_while_they_wait_for_the_coin(monkeypatch)
     assert (len(world.revealed), world.lost()) == (20, 2)
 
 
-def test_a_second_coin_serves_more_channels_and_is_kept_for_them():
-    world = Crowd(10, coins=2)
-    world.take_preimages(world.peers)
-    away = Payment(b"\x00\x14" + bytes(20), COIN_SATS - 500)
-    psbt = build_psbt(world.wallet.public, coins=world.coins()[:1], payments=[away], fee_sats=500)
+def test_larger_htlcs_with_later_expiries_leave_the_coin_to_one_that_is_due():
+    world = Crowd(19)
+    for group in range(3):
+        world.take_preimages(world.peers[1 + group :: 3], (200_000,), LIFE_BLOCKS + (1 + group) * EXIT_BLOCKS)
+    assert len(world.revealed) == 18
+    world.revealed.clear()
+    world.take_preimages(world.peers[:1])
+    assert (len(world.revealed), world.lost(also_closed=world.hosted().parts.records.state.channels[1:])) == (
+        1,
+        0,
+    )
+
+
+def test_htlcs_of_many_sizes_take_no_more_transactions_than_there_are_blocks():
+    world = Crowd(8, sats=4_000_000)
+    world.take_preimages(world.peers, (3_000_000, 350_000, 40_000, 4_900))
+    assert (len(world.revealed), world.lost()) == (32, 0)
+
+
+def against_spending_a_coin(world):
+    coin = next(coin for coin in world.coins() if coin.amount_sats > COIN_SATS // 2)
+    away = Payment(b"\x00\x14" + bytes(20), coin.amount_sats - 500)
+    psbt = build_psbt(world.wallet.public, coins=[coin], payments=[away], fee_sats=500)
     subject = describe(world.wallet, Request(psbt, "", bytes(32)), bytes(32))
-    [reason] = world.member("node0").judging.gate.check(subject).reasons
+    return world.member("node0").judging.gate.check(subject).reasons
+
+
+def test_a_second_coin_serves_more_channels_and_is_kept_for_them_until_the_expiry():
+    world = Crowd(11, coins=2)
+    world.take_preimages(world.peers[:10])
+    [reason] = against_spending_a_coin(world)
     assert "10 channels are being paid" in reason.text
     assert (len(world.revealed), world.lost()) == (10, 0)
+    world.mine(EXIT_BLOCKS)
+    world.run(ms=2_000)
+    assert not against_spending_a_coin(world)
 
 
 def test_further_payments_wait_their_turn_and_silent_peers_hold_up_only_like_expiries():

@@ -43,7 +43,7 @@ from lightning.claim_fees import CoinDoubts, Held
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
 from lightning.htlc_duties import Knowledge
-from lightning.log.state import PAYMENT_RULES, Channel
+from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Channel
 from lightning.revocation import STATE_OLD, is_revoked
 from lightning.sightings import Sight, watch_of
 from lightning.values import Refusal, Value, decode, encode
@@ -333,7 +333,8 @@ class Claiming:
         accepted = {
             each.invoice.payment_hash for state in self._membership.possible for each in state.accepted
         }
-        return Knowledge(self.preimages.by_hash(), accepted, partial(self.past.of, channel_id), clues)
+        past, joins_large = partial(self.past.of, channel_id), self._membership.state.rules >= ISOLATION_RULES
+        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large)
 
     def _refresh(self) -> None:
         doubts = CoinDoubts(self._used_coins(), self._of_backend.refused if self._of_backend else {})

@@ -317,7 +317,10 @@ class FundingGate:
             for tag, text in exit_violations(profile, limits, coins, *htlcs):
                 yield _refusal(tag, text)
                 return
-        deadlines = deadlines_of(self._membership.being_paid)
+        # The state keeps a closed channel's HTLCs until its outputs are swept, which can take weeks.
+        deadlines = {
+            (key, expiry) for key, expiry in deadlines_of(self._membership.being_paid) if expiry > self.tip
+        }
         if self.exits_in_time(left) < min(count := exits_at_once(deadlines, deadlines), self.exits_in_time()):
             text = f"{count} channels are being paid, and would need these coins to close by force in time"
             yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)

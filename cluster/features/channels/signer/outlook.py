@@ -17,6 +17,7 @@ from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
 from lightning.log.failing import paying_channels
+from lightning.log.receiving import EXIT_BLOCKS, deadlines_of
 from lightning.log.sizes import max_channels
 from lightning.log.state import ISOLATION_RULES, Channel
 from lightning.log.steps import Fact, Verdict
@@ -206,14 +207,27 @@ class Outlook:
     def _urgency(self, duty: Duty) -> tuple[int, int]:
         """Return a key that sorts the main outputs first, so that HTLCs never crowd them out of a report.
 
-        Then come near deadlines, then the rest, each by amount: a small claim may be unable to pay its fee, and must
-        not hold up a large one.
+        Then come HTLCs in their last blocks, near deadlines, and the rest, each by amount: a small claim may be
+        unable to pay its fee, and must not hold up a large one.
         """
         if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
             return 0, 0
-        if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
+        if duty.deadline and duty.channel in self._expiring:
             return 1, -(duty.urgent_sats or duty.secured_sats)
-        return 2, -duty.secured_sats
+        if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
+            return 2, -(duty.urgent_sats or duty.secured_sats)
+        return 3, -duty.secured_sats
+
+    @cached_property
+    def _expiring(self) -> set[bytes]:
+        """The channels with an accepted HTLC in its last blocks. Only their number is limited to fit the coins.
+
+        A duty's own deadline may be that of dust, or of a larger HTLC that is claimed first.
+        """
+        state, tip = self._membership.state, self.sight.tip
+        # All members must use one order, or each would refuse the others' coins.
+        deadlines = deadlines_of(state.accepted) if state.rules >= ISOLATION_RULES else ()
+        return {channel for channel, expiry in deadlines if 0 < expiry - tip <= EXIT_BLOCKS}
 
     @cached_property
     def _warnings(self) -> tuple[str, ...]:
