@@ -305,7 +305,12 @@ def _offer(
         nonces = yield from signing.fresh_nonces(hosted, Place.CLOSER)
         offer = Offer(fee_sats, 0, their_script, has_their_output, close.their_nonce)
         session = mutual.close_session(wallet.group, channel, offer, nonces.ids, nonces.sums)
-        psig = yield from _sign(hosted, offer, session, nonces, request)
+        try:
+            psig = yield from _sign(hosted, offer, session, nonces, request)
+        except Refusal:
+            if close.lacks_nonce:  # members may still sign the peer's offer, as in a freeze
+                talk.connection.hang_up()
+            raise
         message = replace(message, **{label: (psig, session.funding.our_nonce)})
         versions.append((session, psig))
     talk.send(message)

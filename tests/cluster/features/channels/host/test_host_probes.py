@@ -7,8 +7,10 @@ from worlds.many_peers import Many
 
 from cluster.features.channels.host import probes, receiving
 from cluster.features.channels.host.probes import MAX_PASSES, PACE_MS
+from cluster.features.channels.protocol.orders import Refused, SignClose
 from cluster.features.channels.protocol.payments import PayInvoices
 from lightning.log.closing_duty import locks_left
+from policy.judging.channel_tags import FROZEN
 
 pytestmark = pytest.mark.slow
 
@@ -149,6 +151,18 @@ def test_the_peers_offer_is_signed_although_our_shutdown_came_before_the_last_co
     assert world.run(lambda: world.peer.is_shut_down and world.peer.is_quiet, ms=SOON_MS)
     world.peer.offer_close()
     assert world.run(lambda: world.peer.closes, ms=PACE_MS)
+
+
+def test_the_peers_offer_is_signed_although_members_refuse_ours():
+    def refuse_ours(member, order, reply):
+        return Refused(FROZEN, "frozen") if isinstance(order, SignClose) and not order.peer_psig else reply
+
+    world = probed_for_ever(Cluster().accept())
+    world.tamper = refuse_ours
+    world.close()
+    assert world.run(lambda: world.peer.is_shut_down and world.peer.is_quiet, ms=SOON_MS)
+    world.peer.offer_close()
+    assert world.run(lambda: world.peer.closes, ms=3 * PACE_MS)
 
 
 def test_a_peer_that_probes_despite_shutdown_stays_paced_and_is_named():
