@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from assent._client.channels.news_line import NewsLine
+from assent._client.channels.payments.jams import Jams
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.requests import expiry, next_to_request, request_or_stop
 from assent._client.channels.payments.results import store_results
@@ -68,6 +69,7 @@ class PaymentDriver:
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
         self._sent: set[tuple[bytes, bool]] = set()
         self._held: set[bytes] = set()
+        self._jams = Jams(self._index.channels, line)
         self._calls: dict[HostCall, list[Requested]] = {}
         self._question: HostCall | None = None
         self._repeat_at = self._ask_at = 0.0
@@ -88,6 +90,7 @@ class PaymentDriver:
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, make the requests that are due, and send them. Return True if a record was added."""
         has_stored = False
+        self._jams.hear(arrived)
         for said in (said for news in arrived for said in news.payments):
             (self._held.add if said.is_held else self._held.discard)(said.id)
         if any(news.payments for news in arrived) or self._has_work():
@@ -103,6 +106,8 @@ class PaymentDriver:
         queued = (row for row in requested if not row.is_paid and row.request_id not in self._held)
         self.has_queue = sum(row.progress != UNDECIDED for row in queued) > MAX_HTLCS
         self._send(requested)
+        if not self._only:
+            self._jams.ask({row.payment for row in requested})
         self._verdicts.step(requested)
         return has_stored
 
@@ -121,7 +126,7 @@ class PaymentDriver:
 
     def _due(self) -> list[Payment]:
         """Return the payments that may get a request now."""
-        ids = [self._only] if self._only else next_to_request(self._ledger, self._held)
+        ids = [self._only] if self._only else next_to_request(self._ledger, self._held, self._jams)
         loaded = (payment for payment in map(self._index.load, ids) if payment is not None)
         waiting = (
             p for p in loaded if p.stop is None and p.channel is not None and p.channel.request is None

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections import Counter
 from collections.abc import Container
 from itertools import islice, zip_longest
 
 from assent._client.channels.news_line import NewsLine
+from assent._client.channels.payments.jams import Jams
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
@@ -38,7 +40,7 @@ _MOST_REQUESTS = 10
 _EXPIRED = "it was not sent before its deadline, or before the invoice expired"
 
 
-def next_to_request(ledger: Ledger, held: Container[bytes]) -> list[bytes]:
+def next_to_request(ledger: Ledger, held: Container[bytes], jams: Jams) -> list[bytes]:
     """Return the ids of the waiting payments that may start now. Tokens take turns, each within its limit.
 
     `held` has the ids of the requests whose HTLCs are with peers, or that wait for a slow channel.
@@ -53,8 +55,11 @@ def next_to_request(ledger: Ledger, held: Container[bytes]) -> list[bytes]:
     unapproved = Counter(row.token for row in requested if row.progress != SENDING and not row.is_paid)
     having = Counter(row.token for row in requested)
     limits = {token: min(room, index.queue.max_unsigned(token) - unapproved[token]) for token in tokens}
+    # Their channel may jam again at once, so those that were kept back leave half of the places to others.
+    spare = max(0, _MOST_ACTIVE / 2 - sum(row.payment in jams.needs for row in counted))
+    most_kept = math.ceil(spare / len(tokens))
     queues = [
-        [(token, payment_id) for payment_id in index.channels.waiting(token, limits[token])]
+        [(token, payment_id) for payment_id in jams.waiting(token, limits[token], most_kept)]
         for token in sorted(tokens, key=having.__getitem__)
     ]
     if not (in_turn := [item for turn in zip_longest(*queues) for item in turn if item]):

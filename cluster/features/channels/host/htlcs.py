@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from cluster.features.channels.host.next_entry import NextEntry
-from cluster.features.channels.protocol.payments import AskPayments, AskQuote, PayInvoices
+from cluster.features.channels.protocol.payments import AskNeeds, AskPayments, AskQuote, PayInvoices
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import Channel, State
@@ -42,7 +42,7 @@ class PayerSide(Protocol):
     def is_busy(self) -> bool:
         """True while it waits for members or for a short timer."""
 
-    def answer(self, asks: AskQuote | PayInvoices | AskPayments, message: Message) -> None:
+    def answer(self, asks: AskQuote | AskNeeds | PayInvoices | AskPayments, message: Message) -> None:
         """Take a client's request, and answer it. A `Refusal` is sent as the answer to the whole request."""
 
     def run(self, now_ms: int) -> bool:

@@ -19,6 +19,7 @@ from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
+    AskNeeds,
     AskPayments,
     AskQuote,
     CancelInvoices,
@@ -73,9 +74,9 @@ class Money:
             return None
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices | AskPayments | CancelInvoices):
+        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | CancelInvoices):
             ask_upgrade(wallet)
-        if isinstance(asks, AskQuote | PayInvoices | AskPayments):
+        if isinstance(asks, AskQuote | AskNeeds | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self.invoices.news(payment_hash) for payment_hash in asks.hashes]

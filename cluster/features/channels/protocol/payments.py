@@ -12,10 +12,13 @@ from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import InvoiceLock
 from lightning.log.steps import CertifiedEntry, Verdicts
-from lightning.values import U32, U63, Bytes32, Msat, Value
+from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Msat, Value
 
 MAX_BATCH = 128
 """The most payments or invoices in one message."""
+
+MAX_SCREENED = 48
+"""The most invoices in `AskNeeds`, so that the longest fit one message."""
 
 InvoiceText = Annotated[str, Meta(max_length=7_089)]
 
@@ -25,6 +28,12 @@ class AskQuote(Value, frozen=True, tag="quote"):
 
     invoice: InvoiceText
     max_fee_msat: Msat
+
+
+class AskNeeds(Value, frozen=True, tag="needs"):
+    """Asks a host of revision 9 which of these invoices only a jammed channel can pay."""
+
+    invoices: Annotated[tuple[AskQuote, ...], Meta(max_length=MAX_SCREENED)]
 
 
 class PayInvoices(Value, frozen=True, tag="pay"):
@@ -97,6 +106,7 @@ BEING_PAID = "invoice-being-paid"
 
 PaymentAsks = (
     AskQuote
+    | AskNeeds
     | PayInvoices
     | AskPayments
     | AddInvoices
@@ -156,7 +166,7 @@ class PaymentNews(Value, frozen=True):
     trouble: Refused | None = None
     lapsed: Verdicts = ()
     is_held: Annotated[bool, SINCE_14] = False
-    """True in an answer if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
+    """True if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
 
 
 class InvoiceNews(Value, frozen=True):
@@ -196,6 +206,12 @@ class News(Value, frozen=True):
     refused: Refused | None = None
     lacks_members: Annotated[bool, SINCE_14] = False
     """Set beside new invoices if too few members answer. The status then names them."""
+    jammed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS), SINCE_14] = ()
+    """Beside `payments` and in the answer to `AskNeeds`, the channels for which the client should request no more."""
+    needs: Annotated[
+        tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED), SINCE_14
+    ] = ()
+    """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
 
 
 class PaymentRequest(Value, frozen=True):

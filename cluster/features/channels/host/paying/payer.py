@@ -17,13 +17,16 @@ from cluster.features.channels.host.paying.arrivals import Arrivals
 from cluster.features.channels.host.paying.entering import can_wait, end_payments, enter_payments
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, Judging
 from cluster.features.channels.host.paying.ledger import Ended, Ledger, read_ended
+from cluster.features.channels.host.paying.lines import Lines
 from cluster.features.channels.host.paying.pending import Pending, read_pending
 from cluster.features.channels.host.paying.planning import quote
+from cluster.features.channels.host.paying.screening import Screening
 from cluster.features.channels.host.paying.sending import Sending
 from cluster.features.channels.host.paying.telling import Proven, Teller
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import ShowEnded
 from cluster.features.channels.protocol.payments import (
+    AskNeeds,
     AskPayments,
     AskQuote,
     PayInvoices,
@@ -62,7 +65,9 @@ class Payer:
     """Its parts are made at first use, when the coordinator has replayed its records."""
 
     def __init__(self, wallet: WalletParts) -> None:
-        self._wallet, self._teller = wallet, Teller(wallet)
+        self._wallet, self._lines = wallet, Lines()
+        self._teller = Teller(wallet, lambda: self._sending.stuck, self._jammed)
+        self._screening = Screening(wallet, self._lines)
         self._review_at_ms = self._enter_at_ms = 0
         self._may_admit = False
         self._quotes = Allowances(MAX_QUOTES, QUOTE_EVERY_MS)
@@ -83,7 +88,7 @@ class Payer:
 
     @cached_property
     def _sending(self) -> Sending:
-        return Sending(self._wallet, self._ledger, self._teller)
+        return Sending(self._wallet, self._ledger, self._teller, self._lines)
 
     @property
     def is_busy(self) -> bool:
@@ -97,11 +102,15 @@ class Payer:
 
     # Clients and members.
 
-    def answer(self, asks: AskQuote | PayInvoices | AskPayments, message: Message) -> None:
+    def answer(self, asks: AskQuote | AskNeeds | PayInvoices | AskPayments, message: Message) -> None:
         """Take a client's request, and answer it. Raise Refusal if a quote is refused, or a request has no id."""
         if isinstance(asks, AskQuote):
             news = replace(blank_news(self._wallet), quote=self._quote(asks, message.header.sender))
             send_news(self._wallet, message, news)
+        elif isinstance(asks, AskNeeds):
+            jammed = self._jammed(message.header.sender)
+            needs = self._screening.needs(message.header.sender, asks.invoices, jammed)
+            send_news(self._wallet, message, replace(blank_news(self._wallet), jammed=jammed, needs=needs))
         elif isinstance(asks, AskPayments):
             self._show(asks, message)
         else:
@@ -206,7 +215,7 @@ class Payer:
             self._arrivals.remove(end.payment.id)
             self._sending.forget(end.payment, was_sent=end.sent_msat > 0)
             if end.payment.id in ended and not end.sent_msat:
-                self._arrivals.count_failure(ended[end.payment.id].client)
+                self._count_failure(ended[end.payment.id])
         self._may_admit = True
 
     def fulfilled(self, payment_hash: bytes, preimage: bytes) -> None:
@@ -218,6 +227,15 @@ class Payer:
         self._sending.failed(htlc, reason, code)
 
     # Internals.
+
+    def _jammed(self, client: bytes) -> tuple[bytes, ...]:
+        return self._sending.jammed(client)
+
+    def _count_failure(self, pending: Pending) -> None:
+        """Count against the payment's channel first, or one peer could use up the failures of a client."""
+        client, now_ms = pending.client, self._wallet.context.now_ms
+        if not (pending.channel and self._lines.takes_failure(client, pending.channel, now_ms)):
+            self._arrivals.count_failure(client)
 
     def _quote(self, asks: AskQuote, client: bytes) -> Quote:
         now_ms = self._wallet.context.now_ms
@@ -280,7 +298,7 @@ class Payer:
     def _news(self, payments: Sequence[Pending]) -> list[PaymentNews]:
         """Return the news of open payments. While the log does not work, that is why they wait."""
         log, held = self._wallet.log, self._sending.aside()
-        news = [replace(pending.news(), is_held=pending.id in held) for pending in payments]
+        news = [pending.news(held) for pending in payments]
         if (refusal := self._wallet.members.silence() if log.is_working else log.obstacle()) is None:
             return news
         obstacle = shown(refusal)

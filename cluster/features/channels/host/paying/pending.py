@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import dataclass, field
 
 from cluster.features.channels.host.troubles import shown
@@ -43,6 +44,8 @@ class Pending:
     """When members may be asked about it next, or None while they are."""
     refusers: set[bytes] = field(default_factory=set)
     """The members that approved its job, and then gave no verdict."""
+    channel: bytes = b""
+    """The channel that it last used or waited for, if the wallet has several."""
 
     @property
     def id(self) -> bytes:
@@ -54,10 +57,10 @@ class Pending:
         """The identity key of the client."""
         return self.request.header.sender
 
-    def news(self) -> PaymentNews:
-        """Return what its client is told."""
+    def news(self, held: Container[bytes]) -> PaymentNews:
+        """Return what its client is told. `held` has the payments that leave their places to others."""
         trouble = None if self.preimage else self.stop or self.trouble
-        return PaymentNews(self.id, self.progress, self.preimage, trouble)
+        return PaymentNews(self.id, self.progress, self.preimage, trouble, is_held=self.id in held)
 
 
 def read_pending(wallet: Wallet, request: Message) -> Pending:

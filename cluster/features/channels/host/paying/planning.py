@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from functools import lru_cache
 
@@ -46,17 +47,22 @@ class Later(Refusal):
 
 def quote(wallet: WalletParts, asked: AskQuote) -> Quote:
     """Return what the routes cost that would be tried first. Raise Refusal if there are none."""
-    payable, state = payable_of(wallet, asked.invoice), wallet.records.state
+    wish, state = wish_of(wallet, asked), wallet.records.state
+    channels = [channel for channel in state.channels if _takes_htlcs(wallet, channel)]
+    hops = [first_hop(channel)._replace(slots=MAX_HTLCS) for channel in channels]
+    routes = plan(wallet, state, wish, hops, Failed())
+    blocks = max(route.expiry for route in routes) - wish.tip
+    return Quote(sum(route.fee_msat for route in routes), len(routes), blocks)
+
+
+def wish_of(wallet: WalletParts, asked: AskQuote) -> Wish:
+    """Return what routes must do for an invoice. Raise Refusal if it cannot be paid now, whatever the routes."""
+    payable = payable_of(wallet, asked.invoice)
     check_unexpired(wallet, payable)
     if not wallet.log.is_working:
         raise wallet.log.obstacle()
     tip = known_tip(wallet)
-    wish = Wish(payable, payable.msat, asked.max_fee_msat, tip, tip + QUOTED_BLOCKS, wallet.context.node_id)
-    channels = [channel for channel in state.channels if _takes_htlcs(wallet, channel)]
-    hops = [first_hop(channel)._replace(slots=MAX_HTLCS) for channel in channels]
-    routes = plan(wallet, state, wish, hops, Failed())
-    blocks = max(route.expiry for route in routes) - tip
-    return Quote(sum(route.fee_msat for route in routes), len(routes), blocks)
+    return Wish(payable, payable.msat, asked.max_fee_msat, tip, tip + QUOTED_BLOCKS, wallet.context.node_id)
 
 
 def payable_of(wallet: WalletParts, invoice: str) -> Payable:
@@ -102,7 +108,7 @@ def plan(
     try:
         return find_routes(graph, wish, hops, failed)
     except NoRoute as now:
-        hoped = [_hoped_for(state, channel) for channel in open_channels(wallet, state)]
+        hoped = hoped_for(wallet, state)
         if {hop[:3] for hop in hoped} == {hop[:3] for hop in hops} and all(
             h.slots == MAX_HTLCS for h in hops
         ):
@@ -147,8 +153,12 @@ def _stays(hosted: Hosted) -> bool:
     return condition_of(hosted.channel, hosted.facts) not in (Condition.CLOSING, Condition.ENDED)
 
 
-def _hoped_for(state: State, channel: Channel) -> FirstHop:
-    """Return what a channel could take if all HTLCs of ours failed."""
-    hop = first_hop(channel)
-    parts = (part for held in state.payments for part in held.parts if part.channel == channel.id)
-    return hop._replace(spendable_msat=hop.spendable_msat + sum(part.msat for part in parts), slots=MAX_HTLCS)
+def hoped_for(wallet: WalletParts, state: State) -> list[FirstHop]:
+    """Return what each open channel could take if all HTLCs of ours failed."""
+    out_msat = Counter[bytes]()
+    for part in (part for held in state.payments for part in held.parts):
+        out_msat[part.channel] += part.msat
+    return [
+        hop._replace(spendable_msat=hop.spendable_msat + out_msat[hop.channel_id], slots=MAX_HTLCS)
+        for hop in map(first_hop, open_channels(wallet, state))
+    ]

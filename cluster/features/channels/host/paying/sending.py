@@ -23,13 +23,13 @@ from lightning.log import queries
 from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat
 from lightning.log.sizes import is_shared
-from lightning.log.state import MAX_PARTS, Paying, Payment, State
+from lightning.log.state import MAX_PARTS, MAX_PAYMENTS, OLD_MAX_PAYMENTS, Paying, Payment, State
 from lightning.log.validator import known_channel
 from lightning.routing.finding import FirstHop, Wish
 from lightning.routing.routes import Route, onion_for
 from lightning.routing.search import MAX_WORK
 from lightning.terms import Htlc
-from lightning.values import Refusal
+from lightning.values import MAX_HTLCS, Refusal
 
 MAX_ROUNDS = 24
 """How often routes are sent for one payment. Each time uses up locks of the channel's book."""
@@ -42,6 +42,9 @@ MAX_ENTRY_WORK = 4 * MAX_WORK
 
 RETRY_MS, _WORK_PER_MS = 400, 100
 """A payment pauses after a search without a result, and for longer after a costly one, so that others get a turn."""
+
+_STUCK_MS = 1_000
+_CROWDED = trouble(PayTrouble.TIMEOUT, "too many payments wait for stuck channels; see `assent channel list`")
 
 
 class _Room:
@@ -102,27 +105,39 @@ class _Room:
 class Sending:
     """The attempts of all approved payments."""
 
-    def __init__(self, wallet: WalletParts, ledger: Ledger, teller: Teller) -> None:
+    def __init__(self, wallet: WalletParts, ledger: Ledger, teller: Teller, lines: Lines) -> None:
         self._wallet, self._ledger, self._teller = wallet, ledger, teller
         self._attempts: dict[bytes, Attempts] = {}
         self._by_hash: dict[bytes, Pending] = {}
         """The log approves one payment of a hash at a time."""
         self._freed_at_ms = 0
-        self._lines = Lines()
-        self._is_crowded = False
+        self._lines = lines
+        self._has_jam = False
+        self._aside_since_ms: dict[bytes, int] = {}
+        self.stuck: set[bytes] = set()
+        """The payments whose clients are told unasked that they leave their places to others."""
 
     def aside(self) -> set[bytes]:
         """Return the ids of the payments that leave their places to others: a peer has their HTLCs, or is slow."""
         state, now_ms = self._wallet.records.state, self._wallet.context.now_ms
         if is_shared(state):
             return set()
-        return {held.payment.id for held in state.payments if held.parts} | self._lines.aside(
-            self._attempts, now_ms
-        )
+        waiting = self._lines.aside(self._attempts, now_ms)
+        return {held.payment.id for held in state.payments if held.parts}.union(waiting)
+
+    def jammed(self, client: bytes) -> tuple[bytes, ...]:
+        """Return the channels for which a client should keep further payments back."""
+        state, now_ms = self._wallet.records.state, self._wallet.context.now_ms
+        if not self._has_choice():
+            return ()
+        found = self._lines.full(self._attempts, now_ms) | self._lines.failing(client, now_ms)
+        return tuple(sorted(filter(state.channel, found)))
 
     def review(self) -> None:
         """Have the next entry built if a payment should look for routes again."""
-        self._is_crowded = 2 * len(self._lines.aside(self._attempts, self._wallet.context.now_ms)) > MAX_ASIDE
+        if self._has_choice():
+            self._make_space()
+            self._tell_stuck()
         if any(attempts.is_waiting for attempts in self._attempts.values()):
             self._wallet.log.wake()
 
@@ -177,6 +192,28 @@ class Sending:
         if was_sent:
             self._freed_at_ms = self._wallet.context.now_ms
 
+    def _has_choice(self) -> bool:
+        state = self._wallet.records.state
+        return not is_shared(state) and len(state.channels) > 1
+
+    def _make_space(self) -> None:
+        """Stop the oldest payments that wait for slow channels if they are too many."""
+        state, now_ms, known = self._wallet.records.state, self._wallet.context.now_ms, self._ledger.open
+        waiting = self._lines.aside(self._attempts, now_ms)
+        places = MAX_PAYMENTS - OLD_MAX_PAYMENTS - sum(bool(held.parts) for held in state.payments)
+        for payment_id in waiting[: max(0, len(waiting) - min(MAX_ASIDE, places))]:
+            if payment_id in known:
+                self._ledger.stop(known[payment_id], _CROWDED)
+
+    def _tell_stuck(self) -> None:
+        now_ms, known, before = self._wallet.context.now_ms, self._ledger.open, self._aside_since_ms
+        self._has_jam = bool(self._lines.full(self._attempts, now_ms))
+        self._aside_since_ms = {key: before.get(key, now_ms) for key in self.aside() & known.keys()}
+        stuck = {key for key, ms in self._aside_since_ms.items() if self._has_jam or now_ms - ms >= _STUCK_MS}
+        told, self.stuck = self.stuck, stuck if len(stuck) >= MAX_HTLCS else set()
+        for payment_id in sorted(self.stuck - told):
+            self._teller.note(known[payment_id])
+
     def _rank(self, held: Paying, room: _Room) -> int:
         """Put last, in turns, the payments whose search would likely be in vain. An entry has only a few of those."""
         attempts = self._attempts.get(held.payment.id)
@@ -197,11 +234,14 @@ class Sending:
             if not attempts.left_msat:
                 return []
             self._check_time(pending, attempts)
-            return self._send(pending, attempts, self._routes(held, attempts, room))
+            if (routes := self._routes(held, attempts, room)) and len(room.state.channels) > 1:
+                pending.channel = routes[0].channel_id
+            return self._send(pending, attempts, routes)
         except Later as later:
             assert attempts is not None
             if later.channel_ids and len(room.state.channels) > 1:
                 attempts.awaited = {key: room.hops.get(key) for key in later.channel_ids}
+                pending.channel = later.channel_ids[0]
             self._wait(pending, attempts, later)
         except Refusal as refusal:
             reason = refusal.reason if attempts is None else attempts.explained(refusal.reason)
@@ -217,10 +257,7 @@ class Sending:
             raise Refusal(stop.tag, stop.reason)
         waits = pending.trouble
         if not attempts.rounds and waits is not None and waits.tag != PayTrouble.PEER_AWAY:
-            # Other channels' successes would keep a jammed channel's payments until they have taken every place.
-            is_apart = self._is_crowded and attempts.awaited
-            moved_ms = self._lines.moved_at_ms(attempts.awaited) if is_apart else self._freed_at_ms
-            pending.until_ms = max(pending.until_ms, moved_ms + TRY_FOR_MS)
+            pending.until_ms = max(pending.until_ms, self._freed_at_ms + TRY_FOR_MS)
         if attempts.rounds >= MAX_ROUNDS:
             raise Refusal(PayTrouble.NO_ROUTE, f"{MAX_ROUNDS} attempts have failed")
         if self._wallet.context.now_ms < pending.until_ms:
@@ -235,8 +272,10 @@ class Sending:
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         if room.is_full:
             raise planning.why_later(wallet, ())
+        # Only its first search shows whether a payment can pass those for a jammed channel.
+        may_pass = self._has_jam and not attempts.search_at_ms
         if (
-            room.vain_searches >= MAX_VAIN_SEARCHES
+            (room.vain_searches >= MAX_VAIN_SEARCHES and not may_pass)
             or room.work >= MAX_ENTRY_WORK
             or now_ms < attempts.search_at_ms
         ):

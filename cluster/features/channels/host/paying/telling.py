@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
@@ -23,8 +23,13 @@ _MAX_PROOF_BYTES = 512 * 1024
 class Teller:
     """Collects changes until `flush`. A client that misses one gets it when it repeats its request."""
 
-    def __init__(self, wallet: WalletParts) -> None:
-        self._wallet = wallet
+    def __init__(
+        self,
+        wallet: WalletParts,
+        stuck: Callable[[], set[bytes]],
+        jammed: Callable[[bytes], tuple[bytes, ...]],
+    ) -> None:
+        self._wallet, self._stuck, self._jammed = wallet, stuck, jammed
         self._changed: dict[bytes, Pending] = {}
 
     def note(self, pending: Pending) -> None:
@@ -39,7 +44,9 @@ class Teller:
         """Send the changes."""
         changed, self._changed = self._changed.values(), {}
         for client in dict.fromkeys(pending.client for pending in changed):
-            self.send(client, [pending.news() for pending in changed if pending.client == client])
+            self.send(
+                client, [pending.news(self._stuck()) for pending in changed if pending.client == client]
+            )
 
     def send(self, to: Message | bytes, plain: Sequence[PaymentNews], proven: Sequence[Proven] = ()) -> None:
         """Answer a message, or tell the client with this identity. At least one message is sent."""
@@ -59,5 +66,8 @@ class Teller:
         self._send(to, payments, proofs)
 
     def _send(self, to: Message | bytes, payments: list[PaymentNews], proofs: list[CertifiedEntry]) -> None:
-        news = replace(blank_news(self._wallet), payments=tuple(payments), proofs=tuple(proofs))
+        jammed = self._jammed(to if isinstance(to, bytes) else to.header.sender)
+        news = replace(
+            blank_news(self._wallet), payments=tuple(payments), proofs=tuple(proofs), jammed=jammed
+        )
         send_news(self._wallet, to, news)

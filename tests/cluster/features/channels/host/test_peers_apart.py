@@ -83,13 +83,13 @@ def test_payments_that_wait_for_a_jammed_channel_leave_their_places_to_others(mo
     assert all(world.ends[payment_id].sent_msat for payment_id in orders)
 
 
-def test_a_long_line_for_a_jammed_channel_ends_although_others_are_paid(monkeypatch):
+def test_a_client_that_ignores_a_jam_loses_its_oldest_waiting_payments_and_holds_up_no_other(monkeypatch):
+    monkeypatch.setattr(arrivals, "MAX_ACTIVE", 5)
+    world, _, orders = jammed(40)
     monkeypatch.setattr(sending, "MAX_ASIDE", 2)
-    world, _, orders = jammed(33)
-    for _ in range(2):
-        world.run(ms=31_000)
-        assert is_paid_soon(world)
-    assert len(orders.keys() & world.ends.keys()) >= 2
+    world.run(ms=1_000)
+    assert is_paid_soon(world)
+    assert len(orders.keys() & world.ends.keys()) == 8
 
 
 def test_a_change_of_members_goes_before_a_waiting_commitment(monkeypatch):
