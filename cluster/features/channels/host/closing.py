@@ -14,7 +14,8 @@ from cluster.features.channels.host.records import Closing
 from cluster.features.channels.host.rounds import ROUND_MS
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from cluster.features.channels.protocol.closes import is_left_to_peer
-from cluster.features.channels.protocol.orders import AskClose, Done, Place, SignClose
+from cluster.features.channels.protocol.orders import AskClose, Done
+from cluster.features.channels.protocol.signing_orders import Place, SignClose
 from cluster.protocol.messages.types import SignedMessage
 from lightning.bolt3.tx import Tx
 from lightning.keys import closing_script

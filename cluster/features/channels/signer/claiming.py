@@ -12,16 +12,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from cluster.features.channels.protocol.orders import (
-    MAX_ORDERS,
-    AskClaimNonces,
-    ClaimParts,
-    Done,
-    Nonces,
-    Publish,
-    ShowPreimage,
-    SignClaim,
-)
+from cluster.features.channels.protocol.orders import MAX_ORDERS, Done, Publish
+from cluster.features.channels.protocol.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.signing_orders import AskClaimNonces, ClaimParts, Nonces, SignClaim
 from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
 from cluster.features.channels.signer.claim_view import ClaimView
 from cluster.features.channels.signer.known_preimages import KnownPreimages

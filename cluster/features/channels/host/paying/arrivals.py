@@ -16,7 +16,8 @@ from cluster.features.channels.host.paying.pending import Pending, trouble
 from cluster.features.channels.host.paying.telling import Teller
 from cluster.features.channels.host.rounds import RESEND_MS
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import AskLapsed, Judged, Refused
+from cluster.features.channels.protocol.orders import Judged, Refused
+from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered

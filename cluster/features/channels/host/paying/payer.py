@@ -24,7 +24,7 @@ from cluster.features.channels.host.paying.screening import Screening
 from cluster.features.channels.host.paying.sending import Sending
 from cluster.features.channels.host.paying.telling import Proven, Teller
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import ShowEnded
+from cluster.features.channels.protocol.payment_orders import ShowEnded
 from cluster.features.channels.protocol.payments import (
     AskNeeds,
     AskPayments,

@@ -7,8 +7,9 @@ from worlds.many_peers import Many
 
 from cluster.features.channels.host import probes, receiving
 from cluster.features.channels.host.probes import MAX_PASSES, PACE_MS
-from cluster.features.channels.protocol.orders import Refused, SignClose
+from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.signing_orders import SignClose
 from lightning.log.closing_duty import locks_left
 from policy.judging.channel_tags import FROZEN
 

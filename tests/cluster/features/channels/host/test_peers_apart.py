@@ -9,7 +9,8 @@ from worlds.many_peers import Many
 from cluster.features.channels.host import next_entry
 from cluster.features.channels.host.paying import arrivals, sending
 from cluster.features.channels.protocol.handover import AskHandover
-from cluster.features.channels.protocol.orders import NOT_READY, AskPreimage, Refused
+from cluster.features.channels.protocol.orders import NOT_READY, Refused
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
 from lightning.log.steps import Accept, Handover, Sign, Take
 from lightning.values import Refusal
