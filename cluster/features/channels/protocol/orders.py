@@ -19,7 +19,6 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
-from cluster.features.channels.protocol.payment_orders import UNDECIDED as UNDECIDED
 from cluster.features.channels.protocol.payment_orders import (
     AskLapsed,
     AskPayment,
@@ -41,25 +40,11 @@ from cluster.features.channels.protocol.signing_orders import (
     SignClose,
     SignCommitment,
 )
-from cluster.features.channels.protocol.signing_orders import Place as Place
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import OurCommitment, Proposal, State
-from lightning.log.steps import (
-    Ack,
-    Certificate,
-    Entry,
-    Verdict,
-)
+from lightning.log.steps import Ack, Certificate, Entry, Verdict
 from lightning.revocation import RevocationProof
-from lightning.values import (
-    MAX_MEMBERS,
-    U63,
-    Bytes32,
-    Bytes33,
-    RawTx,
-    Text,
-    Value,
-)
+from lightning.values import MAX_MEMBERS, U63, Bytes32, Bytes33, RawTx, Text, Value
 
 MAX_ORDERS = 128
 

@@ -7,15 +7,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import SignedMessage
-from lightning.log.steps import (
-    CertifiedEntry,
-    PaymentVerdict,
-)
-from lightning.values import (
-    MAX_MEMBERS,
-    Bytes32,
-    Value,
-)
+from lightning.log.steps import CertifiedEntry, PaymentVerdict
+from lightning.values import MAX_MEMBERS, Bytes32, Value
 
 
 class AskPayment(Value, frozen=True, tag="ask-payment"):

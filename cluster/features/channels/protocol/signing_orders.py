@@ -8,10 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import SignedMessage
-from lightning.log.steps import (
-    Offered,
-    Steps,
-)
+from lightning.log.steps import Offered, Steps
 from lightning.values import (
     MAX_HTLCS,
     MAX_MEMBERS,
