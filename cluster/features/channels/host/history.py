@@ -39,7 +39,7 @@ class HostHistory:
             case HostPaymentRecord():
                 return not entry.has_ended or is_known_to_all(wallet, entry)
             case ChannelItemRecord() if entry.shelf == INVOICES:
-                return self._may_delete_invoice(wallet, entry)
+                return self._may_delete_invoices(wallet, entry)
             case ChannelItemRecord() if entry.shelf == BOOKED:
                 return not any(map(wallet.money.bookings.client_of, entry.keys))
             case ChannelItemRecord():
@@ -47,14 +47,16 @@ class HostHistory:
             case _:
                 return False
 
-    def _may_delete_invoice(self, wallet: HostedWallet, entry: ChannelItemRecord) -> bool:
-        payment_hash, issued = entry.keys[0], decode(entry.payload, Issued)
-        if wallet.money.invoices.find(payment_hash) == issued:
-            # An older record that outlived this one would make a paid or cancelled invoice payable.
-            versions = set(wallet.parts.shelves[INVOICES].archived(payment_hash))
-            if versions - self._chosen - {entry.payload} or not self._is_over(wallet, issued):
-                return False
-        self._chosen.add(entry.payload)
+    def _may_delete_invoices(self, wallet: HostedWallet, entry: ChannelItemRecord) -> bool:
+        shelf = wallet.parts.shelves[INVOICES]
+        payloads = shelf.payloads_in(entry)
+        for payment_hash, payload in payloads.items():
+            if wallet.money.invoices.find(payment_hash) == (issued := decode(payload, Issued)):
+                # An older record that outlived this one would make a paid or cancelled invoice payable.
+                versions = set(shelf.archived(payment_hash))
+                if versions - self._chosen - {payload} or not self._is_over(wallet, issued):
+                    return False
+        self._chosen.update(payloads.values())
         return True
 
     def _is_over(self, wallet: HostedWallet, issued: Issued) -> bool:

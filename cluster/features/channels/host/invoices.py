@@ -74,7 +74,8 @@ class Invoices:
 
     def __init__(self, wallet: WalletParts, hints: Hints) -> None:
         self._wallet, self._hints = wallet, hints
-        self._shelf = wallet.shelves.add(INVOICES, Issued)
+        self._shelf = wallet.shelves.add_packed(INVOICES, Issued)
+        self.stored_together = self._shelf.together
         self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 
@@ -91,12 +92,13 @@ class Invoices:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
         named = self._hints.choose(max((new.lock.msat for new in asked), default=0))
         paths, news = self._hints.paths(named), []
-        for new in asked:
-            try:
-                news.append(self._add(new, client, paths).news())
-                self._hints.note_invoice(named, new, client)
-            except Refusal as refusal:
-                news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
+        with self.stored_together():
+            for new in asked:
+                try:
+                    news.append(self._add(new, client, paths).news())
+                    self._hints.note_invoice(named, new, client)
+                except Refusal as refusal:
+                    news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
         return news
 
     def restore(self, old: Sequence[OldInvoice], client: bytes) -> list[InvoiceNews]:

@@ -110,7 +110,8 @@ class Money:
         if now_ms >= self._refill_at_ms:
             self._refill_at_ms = now_ms + REFILL_MS
             self._wallet.log.wake()
-        self._wallet.opener.run(now_ms)
+        with self.invoices.stored_together():
+            self._wallet.opener.run(now_ms)
         return self.payer.run(now_ms)
 
     def end_turn(self) -> None:

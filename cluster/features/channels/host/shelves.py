@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, Generic, TypeVar
 
 from cluster.features.channels.host.context import Context
@@ -12,6 +13,9 @@ from cluster.protocol.records.table import read
 from lightning.values import decode, encode
 
 _T = TypeVar("_T")
+
+MOST_TOGETHER = 4
+"""The values in a record of a `PackedShelf`. Snapshots come by the count of records, so more would cost memory."""
 
 
 class Shelf(Generic[_T]):
@@ -51,13 +55,17 @@ class Shelf(Generic[_T]):
 
     def apply(self, record: ChannelItemRecord) -> None:
         """Take a new or replayed record."""
-        for key in record.keys:
+        for key, payload in self.payloads_in(record).items():
             if record.is_open:
-                self.open[key], self._open_payloads[key] = decode(record.payload, self._kind), record.payload
+                self.open[key], self._open_payloads[key] = decode(payload, self._kind), payload
             else:
-                self._ended[key] = record.payload
+                self._ended[key] = payload
                 if self._open_payloads.pop(key, None) is not None:
                     del self.open[key]
+
+    def payloads_in(self, record: ChannelItemRecord) -> dict[bytes, bytes]:
+        """Return the encoded value that a record gives each of its keys."""
+        return dict.fromkeys(record.keys, record.payload)
 
     def needs(self, record: ChannelItemRecord) -> bool:
         """Return True if a start must replay the record."""
@@ -72,7 +80,47 @@ class Shelf(Generic[_T]):
         for record in self._context.past.find(channel_item_mark(self._wallet_id, self._name, key)):
             item = read(record)
             if isinstance(item, ChannelItemRecord) and item.shelf == self._name and key in item.keys:
-                yield item.payload
+                yield self.payloads_in(item)[key]
+
+
+class PackedShelf(Shelf[_T]):
+    """Ended values with one key each. Several may share a record, since even a deleted one takes 166 bytes."""
+
+    _held: dict[bytes, _T] | None = None
+
+    @contextmanager
+    def together(self) -> Iterator[None]:
+        """Store what is put inside the block at its end, even if it raises. Blocks cannot be nested."""
+        assert self._held is None
+        self._held = held = dict[bytes, _T]()
+        try:
+            yield
+        finally:
+            self._held, keys = None, tuple(held)
+            for start in range(0, len(keys), MOST_TOGETHER):
+                some, turn = keys[start : start + MOST_TOGETHER], self._context.turn
+                payload = encode([encode(held[key]) for key in some] if some[1:] else held[some[0]])
+                turn.store(
+                    ChannelItemRecord(turn.now.wall_ms, payload, self._name, some, False), self._wallet_id
+                )
+
+    def put(self, value: _T, key: bytes, *more_keys: bytes, is_open: bool) -> None:
+        """Store an ended value, in place of any with its key."""
+        assert not is_open
+        assert not more_keys
+        if self._held is None:
+            super().put(value, key, is_open=False)
+        else:
+            self._held[key] = value
+
+    def get(self, key: bytes) -> _T | None:
+        """Return the newest value with this key."""
+        return self._held[key] if self._held and key in self._held else super().get(key)
+
+    def payloads_in(self, record: ChannelItemRecord) -> dict[bytes, bytes]:
+        """Return the encoded value that a record gives each of its keys."""
+        payloads = decode(record.payload, list[bytes]) if record.keys[1:] else [record.payload]
+        return dict(zip(record.keys, payloads, strict=True))
 
 
 class Shelves(dict[str, Shelf[Any]]):
@@ -85,4 +133,9 @@ class Shelves(dict[str, Shelf[Any]]):
     def add(self, name: str, kind: type[_T]) -> Shelf[_T]:
         """Return a new shelf. It must be made with the wallet, before its records are replayed."""
         shelf = self[name] = Shelf(self._context, self._wallet_id, name, kind)
+        return shelf
+
+    def add_packed(self, name: str, kind: type[_T]) -> PackedShelf[_T]:
+        """Return a new shelf whose values may share a record."""
+        shelf = self[name] = PackedShelf(self._context, self._wallet_id, name, kind)
         return shelf

@@ -11,6 +11,7 @@ from worlds.paying_host import Payers
 from cluster.features.channels.host import history as host_history
 from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.payments import (
+    AddInvoices,
     AskInvoices,
     CancelInvoices,
     ConfirmBooked,
@@ -202,6 +203,48 @@ def test_the_host_keeps_a_proof_until_its_client_and_every_member_have_it():
     members.take_report(3, report)
     delete_history(cluster, HOST)
     assert not has_proof(cluster, booked) and has_proof(cluster, unbooked)
+
+
+def invoices_by_record(cluster):
+    entries = map(read, cluster.seats[HOST].disk)
+    return [len(entry.keys) for entry in entries if getattr(entry, "shelf", "") == "invoices"]
+
+
+def test_invoices_that_are_made_or_paid_together_share_records():
+    cluster = Payers()
+    asked = [cluster.new_invoice(100_000) for _ in range(5)]
+    *made, repeated = cluster.ask_news(AddInvoices((*asked, asked[0]))).invoices
+    assert repeated == made[0] and invoices_by_record(cluster) == [4, 1]
+    for invoice in made:
+        cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
+    cluster.wait(lambda: cluster.peer.is_quiet)
+    assert sorted(invoices_by_record(cluster)) == [1, 1, 4, 4]
+    hashes = tuple(invoice.payment_hash for invoice in made)
+    paid = cluster.ask_news(AskInvoices(hashes)).invoices
+    assert [each.invoice for each in paid if each.preimage] == [each.invoice for each in made]
+    cluster.pay_invoice(cluster.peer_invoice(100_000)[0])  # the last HTLCs leave the log with a later entry
+    cluster.ask_news(ConfirmBooked((), hashes[:2]))
+    delete_everywhere(cluster)
+    assert cluster.ask_news(AskInvoices(hashes[2:])).invoices == paid[2:]
+    cluster.ask_news(ConfirmBooked((), hashes))
+    delete_history(cluster, HOST)
+    assert invoices_by_record(cluster) == []
+
+
+def test_an_invoice_stays_paid_or_cancelled_while_another_keeps_its_first_record():
+    cluster = Payers()
+    asked = tuple(cluster.new_invoice(100_000, life_s=s) for s in (3_600, 3_600, 40 * 86_400))
+    made = paid, cancelled, _ = cluster.ask_news(AddInvoices(asked)).invoices
+    cluster.be_paid(paid)
+    cluster.ask_news(CancelInvoices((cancelled.payment_hash,)))
+    cluster.pay_invoice(cluster.peer_invoice(100_000)[0])  # the last HTLCs leave the log with a later entry
+    cluster.ask_news(ConfirmBooked((), (paid.payment_hash,)))
+    for _ in range(2):
+        delete_history(cluster, HOST, KEEP_MS + DAY_MS)
+    news = cluster.ask_news(AskInvoices(tuple(each.payment_hash for each in made))).invoices
+    assert news[0].preimage and news[1].is_cancelled and news[2] == made[2]
+    delete_history(cluster, HOST)
+    assert invoices_by_record(cluster) == []
 
 
 def test_the_host_keeps_an_invoice_until_it_has_expired_without_htlcs_and_is_booked():
