@@ -10,6 +10,7 @@ import sqlite3
 import time
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 from typing import NamedTuple
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
@@ -36,9 +37,19 @@ class _Mark(NamedTuple):
     file_bytes: int
 
 
+def _size(file: Path) -> int:
+    """Return a file's size. A database that we can open counts as if its write-ahead log were applied."""
+    if not file.with_name(f"{file.name}-shm").exists():
+        return file.stat().st_size
+    with closing(sqlite3.connect(f"{file.as_uri()}?mode=ro", uri=True)) as db:
+        return db.execute(
+            "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
+        ).fetchone()[0]
+
+
 def _mark(datadir: DataDir) -> _Mark:
     files = [file for name in ("records.*", "coins-*", "invoice-locks-*") for file in datadir.path.glob(name)]
-    size = sum(file.stat().st_size for file in files if not file.name.endswith(("-wal", "-shm")))
+    size = sum(_size(file) for file in files if not file.name.endswith(("-wal", "-shm")))
     return _Mark(Witness.head_in(Witness.beside(datadir.database).read_bytes()).height, size)
 
 
