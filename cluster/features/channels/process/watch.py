@@ -141,9 +141,9 @@ class ChannelWatch:
         self._disconnect()
 
     def _pause(self) -> None:
-        end_s = time.monotonic() + QUIET_S
+        end_s = _uptime_s() + QUIET_S
         with suppress(Exception):  # the look that follows meets the fault again, and reports it
-            while not self._wake.wait(self._poll_s) and time.monotonic() < end_s and self._is_quiet():
+            while not self._wake.wait(self._poll_s) and _uptime_s() < end_s and self._is_quiet():
                 pass
 
     def _is_quiet(self) -> bool:
@@ -224,6 +224,12 @@ class ChannelWatch:
                     f"no fee rate for channels: {fault}",
                 )
         return self._rate[1]
+
+
+def _uptime_s() -> float:
+    """Return a time that includes suspends, as the age of a view does."""
+    now = system_clock()
+    return (now.monotonic_ms + now.asleep_ms) / 1_000
 
 
 def _work_of(members: Members) -> dict[bytes, tuple[PublicWallet, ChainWork]]:

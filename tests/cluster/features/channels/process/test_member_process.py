@@ -9,10 +9,11 @@ from worlds.channels import Cluster
 from worlds.waiting import eventually
 
 from cluster.features.channels.process.member_process import MemberProcess
-from cluster.features.channels.process.watch import ChannelWatch
+from cluster.features.channels.process.watch import POLL_S, ChannelWatch, _Followed
 from cluster.features.channels.signer.chain_work import Broadcasts
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
+from cluster.protocol.machine.step import Now
 
 
 @pytest.fixture
@@ -45,8 +46,10 @@ def is_woken(process):
 
 
 def test_a_report_of_the_chain_wakes_the_loop_until_it_is_taken(process, chain):
+    process.watch._wake.clear()
     for listener in chain.listeners:
         listener()
+    assert process.watch._wake.is_set()
     for chain.has_news in (True, False):
         assert is_woken(process)
         process.look()
@@ -71,3 +74,33 @@ def test_the_loop_does_not_rest_before_the_thread_has_all_work(process):
     assert not process.is_at_rest()
     process.look()
     assert process.is_at_rest()
+
+
+@pytest.mark.parametrize(
+    ("asleep_ms", "change", "pauses"),
+    [
+        pytest.param(0, {}, 4, id="nothing"),
+        pytest.param(600_000, {}, 1, id="suspend"),
+        pytest.param(0, {"offers": {b"c": None}}, 1, id="broadcast"),
+        pytest.param(0, {"refused": {(b"t", 0): 1}}, 1, id="refusal"),
+        pytest.param(0, {"coins_version": (1, None)}, 1, id="coins"),
+    ],
+)
+def test_a_silent_backend_delays_the_scan_only_if_nothing_else_happens(
+    process, monkeypatch, asleep_ms, change, pauses
+):
+    watch, waits = process.watch, []
+
+    def wait(seconds):
+        waits.append(seconds)
+        return len(waits) > 9
+
+    def clock():
+        return Now(0, int(sum(waits) * 1_000), asleep_ms if waits else 0)
+
+    fields = {"coins_version": (0, None), "sight": SimpleNamespace(refused={})} | change
+    watch._followed = {b"w": _Followed(None, SimpleNamespace(version=int), **fields)}
+    watch._source, watch._poll_s, watch._wake.wait = SimpleNamespace(is_quiet=lambda: True), POLL_S, wait
+    monkeypatch.setattr("cluster.features.channels.process.watch.system_clock", clock)
+    watch._pause()
+    assert len(waits) == pauses
