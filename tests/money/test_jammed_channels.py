@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.many_peers import Many
 
+from assent._client.payments.listing import find_payment
 from cluster.features.channels.host.paying import arrivals, lines
 
 pytestmark = pytest.mark.slow
@@ -83,3 +84,22 @@ def test_a_payment_that_gains_another_route_leaves_the_queue_of_a_jammed_channel
     purse.cluster.lie = jammed_at_first
     purse.serve(are_paid(told, queue(purse, purse.cluster.honest, 2)))
     assert len(answers) == 2
+
+
+def test_a_host_that_falls_silent_during_a_jam_is_named(purse):
+    def silent_once_asked(news):
+        if news.needs:
+            purse.cluster.lie = lambda news: None
+            return None
+        return replace(news, jammed=(b"j" * 32,))
+
+    purse.cluster.use(purse.cluster.honest)
+    purse.queue({"a": purse.cluster.peer_invoice(1_000)[0]})
+    purse.cluster.lie, later = silent_once_asked, [{"b": purse.cluster.peer_invoice(1_000)[0]}]
+
+    def is_named(wallet):
+        if later and find_payment(wallet, "a").status == "confirmed":
+            purse.queue(later.pop())
+        return not later and "does not answer" in find_payment(wallet, "b").explanation
+
+    purse.serve(is_named)

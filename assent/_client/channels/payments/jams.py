@@ -60,6 +60,7 @@ class Jams:
                     self._take(answer)
             if time.monotonic() >= self._ask_at + _ANSWER_S:
                 self._end_call()
+                self._note_jammed(())  # only a payment that is due finds out and shows that the host is gone
         for news in arrived:
             if news.payments:
                 self._note_jammed(news.jammed)
