@@ -5,8 +5,11 @@ from msgspec.structs import replace
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.many_peers import Many
 
+from assent._client.channels.news_line import news_line
 from assent._client.payments.listing import find_payment
+from assent.service.channels import ChannelWorker
 from cluster.features.channels.host.paying import arrivals, lines
+from cluster.features.channels.protocol.payments import AskNeeds
 
 pytestmark = pytest.mark.slow
 
@@ -103,3 +106,14 @@ def test_a_host_that_falls_silent_during_a_jam_is_named(purse):
         return not later and "does not answer" in find_payment(wallet, "b").explanation
 
     purse.serve(is_named)
+
+
+def test_the_service_does_not_rest_while_it_repeats_a_question_about_a_jam(purse):
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        payments = ChannelWorker(client, wallet, line)._payments
+        assert not payments.has_calls
+        payments._jams._call = line.send(AskNeeds(()))  # its payments have expired since
+        assert payments.has_calls
+        purse.cluster.run(ms=11_000)
+        payments.step([])
+        assert not payments.has_calls

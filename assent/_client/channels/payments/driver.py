@@ -85,7 +85,7 @@ class PaymentDriver:
     @property
     def has_calls(self) -> bool:
         """True while a message is repeated that a later `step` must end."""
-        return any(call.awaited for call in self._calls)
+        return self._jams.is_asking or any(call.awaited for call in self._calls)
 
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, make the requests that are due, and send them. Return True if a record was added."""

@@ -39,6 +39,11 @@ class Jams:
         self._asked: list[bytes] = []
         self._ask_at = self._again_at = 0.0
 
+    @property
+    def is_asking(self) -> bool:
+        """True while a question is repeated, which only `hear` ends."""
+        return self._call is not None
+
     def waiting(self, token: bytes, most: int, most_kept: int) -> list[bytes]:
         """Return up to `most` payments of a token that may start, of which `most_kept` had been kept back."""
         if most <= 0 or not (self._jammed or self.needs):
