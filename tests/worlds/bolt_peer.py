@@ -59,7 +59,7 @@ class BoltPeer:
         self._secrets, self._seed = [scalar(number()) for _ in range(5)], fresh()
         self.keys = Basepoints(*(secret.point().to_bytes() for secret in self._secrets))
         self.outbox, self.heard, self.broadcast = [], [], []
-        self.offers_close = True
+        self.offers_close, self._owes_offer = True, False
         self.forget()
 
     def forget(self):
@@ -181,6 +181,9 @@ class BoltPeer:
             self.outbox.append(wire.Error(message.channel_id, b"unknown channel"))
         elif not isinstance(message, wire.Error | wire.Warn):
             getattr(self, "_on_" + type(message).__name__)(message)
+            if self._their_script is not None and self._owes_offer and self.is_quiet:
+                self._owes_offer = False
+                self.offer_close()
 
     # Opening.
 
@@ -354,8 +357,7 @@ class BoltPeer:
         self._their_script, self._their_closee_nonce = shutdown.script, shutdown.closee_nonce
         if not self.is_shut_down:
             self.shut_down()
-        if self.offers_close and self.is_quiet:
-            self.offer_close()
+        self._owes_offer = self.offers_close
 
     def _on_ClosingComplete(self, offer):
         tx = self._closing(offer.fee_sats, offer.locktime, we_pay=False)

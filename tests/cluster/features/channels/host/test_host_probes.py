@@ -150,7 +150,6 @@ def test_the_peers_offer_is_signed_although_our_shutdown_came_before_the_last_co
     world = probed_for_ever(Cluster().accept(push_msat=0))
     world.close()
     assert world.run(lambda: world.peer.is_shut_down and world.peer.is_quiet, ms=SOON_MS)
-    world.peer.offer_close()
     assert world.run(lambda: world.peer.closes, ms=PACE_MS)
 
 
@@ -162,7 +161,6 @@ def test_the_peers_offer_is_signed_although_members_refuse_ours():
     world.tamper = refuse_ours
     world.close()
     assert world.run(lambda: world.peer.is_shut_down and world.peer.is_quiet, ms=SOON_MS)
-    world.peer.offer_close()
     assert world.run(lambda: world.peer.closes, ms=3 * PACE_MS)
 
 
