@@ -142,7 +142,7 @@ def test_a_member_without_the_code_of_channels_charges_no_spend_that_may_be_a_cl
 def test_a_member_whose_watcher_does_not_load_holds_its_channel_wallet(monkeypatch):
     world = Cluster()
     node = world.node("node0")
-    monkeypatch.setitem(sys.modules, "cluster.features.channels.signer.part", None)
+    monkeypatch.setitem(sys.modules, "cluster.features.channels.process.member_process", None)
     node.parts.guard = LateImports(Path(), []).guarded
     MemberWatch(None, node, b"", None, ExitStack()).look()
     assert node.heads.held(world.wallet.wallet_id).codes == ("restart-needed",)
