@@ -40,6 +40,12 @@ class Failure(NamedTuple):
         except (KeyError, WireError):
             return b""
 
+    @property
+    def height(self) -> int:
+        """The unverified height at which a payee refused the payment's details, or 0."""
+        is_given = self.code == Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS and len(self.data) >= 12
+        return int.from_bytes(self.data[8:12]) if is_given else 0
+
 
 def seal_failure(shared_secret: bytes, code: int, data: bytes = b"") -> bytes:
     """Return the `reason` of an `update_fail_htlc`, which only the payer can read."""

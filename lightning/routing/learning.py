@@ -43,6 +43,7 @@ class Lesson(NamedTuple):
     is_final: bool
     is_by_payee: bool
     text: str
+    payee_height: int = 0
 
 
 def learn(
@@ -59,7 +60,9 @@ def learn(
     name = code_name(failure.code)
     note_carried(graph, route, failure.hop, now_s)
     if failure.hop == len(route.edges):
-        return Lesson(not _may_retry(failed, route, failure), True, f"the payee answered {name}")
+        return Lesson(
+            not _may_retry(failed, route, failure), True, f"the payee answered {name}", failure.height
+        )
     edge = route.edges[failure.hop]
     failed.suspects.update(route.nodes[: failure.hop + 1])
     if failure.code & NODE and not failure.code & BAD_ONION:

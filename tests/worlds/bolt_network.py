@@ -15,6 +15,8 @@ from lightning.onion.payloads import AMOUNT, EXPIRY, NEXT_CHANNEL, PAYMENT_DATA
 from lightning.wire import messages as wire
 from lightning.wire.codec import Reader
 
+FINAL_DELTA = 80
+
 
 class Arrival(NamedTuple):
     """An HTLC at its payee: the first hop's message, the amount, and the secrets of the nodes on its way."""
@@ -35,7 +37,7 @@ class Network:
         self.first, self.keys = first, {first.node_id: first}
         self.edges, self.broken, self.liquidity = {}, {}, {}
         self.invoices, self.received, self.held = {}, {}, {}
-        self.is_holding = False
+        self.is_holding, self.height = False, 0
 
     def node(self):
         """Add a node, and return its id."""
@@ -55,7 +57,9 @@ class Network:
     def invoice(self, msat, now_s, payee=None, *, life_s=3_600, note="", hints=()):
         """Return an invoice of a node, by default of the first, and its preimage."""
         preimage, key = fresh(), self.keys[payee or self.first.node_id]
-        terms = InvoiceTerms(msat, sha256(preimage).digest(), fresh(), now_s, life_s, note, hints, 80)
+        terms = InvoiceTerms(
+            msat, sha256(preimage).digest(), fresh(), now_s, life_s, note, hints, FINAL_DELTA
+        )
         self.invoices[terms.payment_hash] = key.node_id, terms, preimage
         return write_invoice(key, self.chain, terms), preimage
 
@@ -74,7 +78,7 @@ class Network:
             next_msat, next_expiry = (int.from_bytes(records[field]) for field in (AMOUNT, EXPIRY))
             if peeled.inner is None:
                 assert (next_msat, next_expiry) == (msat, expiry)
-                return self._arrive(key.node_id, Arrival(add, msat, secrets), records[PAYMENT_DATA])
+                return self._arrive(key.node_id, Arrival(add, msat, secrets), records[PAYMENT_DATA], expiry)
             edge = self.edges.get(int.from_bytes(records[NEXT_CHANNEL]))
             if code := self._obstacle(key.node_id, edge, next_msat, msat - next_msat, expiry - next_expiry):
                 return [_failure(Arrival(add, msat, secrets), code, bytes(10))]
@@ -104,11 +108,12 @@ class Network:
             return Code.TEMPORARY_CHANNEL_FAILURE
         return self.broken.get(edge.scid)
 
-    def _arrive(self, node, arrival, payment_data):
+    def _arrive(self, node, arrival, payment_data, expiry):
         payment_hash = arrival.add.payment_hash
         payee, terms, _ = self.invoices.get(payment_hash, (None, None, None))
-        if payee != node or payment_data[:32] != terms.secret or payment_hash in self.received:
-            return [_failure(arrival, Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS, bytes(12))]
+        is_known = payee == node and payment_data[:32] == terms.secret and payment_hash not in self.received
+        if not is_known or expiry < self.height + FINAL_DELTA:
+            return [_failure(arrival, Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS, self.height.to_bytes(12))]
         self.held.setdefault(payment_hash, []).append(arrival)
         return [] if self.is_holding else self.release()
 

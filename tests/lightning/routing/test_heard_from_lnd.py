@@ -72,6 +72,7 @@ def test_a_failure_is_read_and_its_update_applied(case, name, is_final, base_msa
     )
     lesson = learn(graph, failed := Failed(), route, secrets, bytes.fromhex(failure["reason"]), NOW_S)
     assert (lesson.text.split()[-1], lesson.is_final) == (name, is_final)
+    assert (0 < route.final_expiry - lesson.payee_height < 200) == (case == "cancelled")
     [edge] = graph.out_of[PEER].values()
     assert (edge.base_msat, failed.corrected.get((PEER, edge.scid), edge).base_msat) == (1_000, base_msat)
 

@@ -72,7 +72,7 @@ def test_no_failure_of_a_hop_is_final_or_leads_to_the_same_route(hop, code):
 )
 def test_the_payee_ends_a_payment_unless_it_blames_the_way(code, is_final):
     payment = Payment()
-    assert payment.fail(2, code) == (is_final, True, f"the payee answered {code.name.lower()}")
+    assert payment.fail(2, code) == (is_final, True, f"the payee answered {code.name.lower()}", 0)
     assert payment.goes_over("b") == (code is Code.FINAL_INCORRECT_HTLC_AMOUNT)
 
 

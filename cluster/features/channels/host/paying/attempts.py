@@ -60,7 +60,12 @@ class Attempts:
             if attempt.has_failed:
                 lesson = learn(graph, self.failed, attempt.route, attempt.secrets, attempt.reason, now_s)
                 self.last_failure = "" if lesson.is_final else lesson.text
-                if lesson.is_final:
+                if lesson.payee_height + self.payable.final_delta > attempt.route.final_expiry:
+                    # Blocks came meanwhile (BOLT 4). The next expiry follows our own tip, never the payee's.
+                    self.last_failure = (
+                        "the payee saw newer blocks than the members; check their chain backends"
+                    )
+                elif lesson.is_final:
                     advice = "the invoice may be paid, cancelled or expired, so ask for a new one"
                     raise Refusal(PayTrouble.REJECTED, f"{lesson.text}; {advice}")
 

@@ -6,6 +6,7 @@ import pytest
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
+from cluster.features.channels.host.paying.sending import MAX_ROUNDS
 from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices
 from cluster.features.channels.protocol.requests import Phase
 from lightning.log.state import Add
@@ -125,6 +126,31 @@ def test_a_close_waits_for_open_htlcs_and_takes_no_new_ones(who):
     assert cluster.settle_orders(order)[0].preimage == preimage
     cluster.wait(lambda: cluster.peer.closes)
     assert cluster.finish().view.ending is Ending.MUTUAL and cluster.shown().phase is Phase.CLOSED
+
+
+def expiries(cluster):
+    return [it.expiry for it in cluster.peer.heard if isinstance(it, wire.UpdateAddHtlc)]
+
+
+def test_a_payment_is_tried_again_if_the_payee_saw_new_blocks_first():
+    cluster = Cluster().accept()
+    cluster.peer.network.height = cluster.blocks.tip + 4
+    invoice, preimage = cluster.peer_invoice(MSAT)
+    cluster.ask_news(PayInvoices(((order := cluster.order(invoice))[1],)))
+    cluster.wait(lambda: expiries(cluster))
+    cluster.mine(4)
+    assert cluster.settle_orders(order)[0].preimage == preimage
+    assert expiries(cluster)[-1] == expiries(cluster)[0] + 4
+
+
+@pytest.mark.parametrize(("ahead", "attempts"), [(3, 1), (1_000, MAX_ROUNDS)])
+def test_the_height_in_a_payees_refusal_never_moves_the_expiry(ahead, attempts):
+    cluster = Cluster().accept()
+    order = cluster.order(cluster.peer_invoice(MSAT)[0])
+    cluster.peer.network.invoices.clear()
+    cluster.peer.network.height = cluster.blocks.tip + ahead
+    assert cluster.settle_orders(order)[0].preimage is None
+    assert expiries(cluster) == expiries(cluster)[:1] * attempts
 
 
 def test_a_host_that_returns_long_after_the_peer_claimed_on_chain_has_the_receipt():
