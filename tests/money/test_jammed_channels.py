@@ -113,7 +113,7 @@ def test_the_service_does_not_rest_while_it_repeats_a_question_about_a_jam(purse
         payments = ChannelWorker(client, wallet, line)._payments
         assert not payments.has_calls
         payments._jams._call = line.send(AskNeeds(()))  # its payments have expired since
-        assert payments.has_calls
+        assert payments.has_calls is True
         purse.cluster.run(ms=11_000)
         payments.step([])
         assert not payments.has_calls
