@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers peers-ci browser check conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -121,9 +121,13 @@ $(PEERS)/electrumx/bin/electrumx_server: | $(READY)
 CHAIN := $(PEERS)/btcd $(PEERS)/electrumx/bin/electrumx_server
 
 # And lnd, which takes minutes the first time, and the crate txoo. Without cargo, its tests are skipped.
-peers: $(CHAIN)
+peers-ci: $(CHAIN)
 	@tests/peers/lnd/build
 	@if command -v cargo > /dev/null; then tests/peers/txoo/build; else echo "no cargo: txoo is not built" >&2; fi
+
+# And LDK, which takes minutes too, and whose tests only TIER=all and TIER=soak run.
+peers: peers-ci
+	@if command -v cargo > /dev/null; then tests/peers/ldk/build; else echo "no cargo: LDK is not built" >&2; fi
 
 # Drives Debian's chromium for the tests of the phone's page; without it they are skipped.
 $(PEERS)/browser/node_modules/playwright-core/package.json:

@@ -41,9 +41,9 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      # The peers and the page's C libraries take minutes to build.
+      # The peers and the page's C libraries take minutes to build. Only the scheduled tiers build LDK.
       - uses: actions/cache@v4
         with:
           path: ~/.cache/assent
-          key: assent-${{ hashFiles('Makefile', 'requirements*.lock', 'tests/peers/**', 'phone/build/**', 'phone/native/**') }}
+          key: assent-${{ inputs.tier && 'ldk-' || '' }}${{ hashFiles('Makefile', 'requirements*.lock', 'tests/peers/**', 'phone/build/**', 'phone/native/**') }}
       - run: .ci/run

@@ -58,6 +58,11 @@ def test_the_soak_installs_the_earlier_releases(tmp_path):
     assert run_gate(tmp_path, 0, has_sudo=False, TIER="soak")[-2:] == ["make releases", "make test TIER=soak"]
 
 
+@pytest.mark.parametrize(("tier", "target"), [("ci", "peers-ci"), ("all", "peers"), ("soak", "peers")])
+def test_ldk_is_built_only_for_the_tiers_that_use_it(tmp_path, tier, target):
+    assert run_gate(tmp_path, 0, has_sudo=False, TIER=tier)[1] == f"make {target}"
+
+
 def workflow(name):
     """Return a workflow's triggers and its one job. YAML reads the key `on` as True."""
     content = yaml.safe_load((ROOT / ".github" / "workflows" / name).read_text())

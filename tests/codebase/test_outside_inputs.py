@@ -35,9 +35,8 @@ def test_the_page_has_the_version_of_every_peer_that_is_installed():
     pinned += re.findall(
         r"^require (\S+) (v\S+)", (ROOT / "tests/peers/lnd/go.mod").read_text(), re.MULTILINE
     )
-    pinned += re.findall(
-        r'^(\S+) = { version = "=(\S+)"', (ROOT / "tests/peers/txoo/Cargo.toml").read_text(), re.MULTILINE
-    )
+    for crate in ROOT.glob("tests/peers/*/Cargo.toml"):
+        pinned += re.findall(r'^(\S+) = { version = "=(\S+)"', crate.read_text(), re.MULTILINE)
     assert dict(re.findall(r": `(\S+)` \| (\S+) \|", section("Peers"))) == dict(pinned)
 
 

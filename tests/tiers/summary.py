@@ -19,6 +19,7 @@ INPUTS = {
     "btcd or ElectrumX": r"needs (btcd|ElectrumX)",
     "lnd's Taproot vectors": r"Taproot vectors",
     "lnd": r"needs lnd",
+    "LDK": r"needs LDK",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",
