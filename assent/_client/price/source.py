@@ -10,9 +10,9 @@ import json
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from assent._client.service_config import Url
+from assent._client.web import parse_url
 from chain.connector import is_onion
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings.reading import read_settings_text
@@ -49,10 +49,7 @@ class PriceSource:
     @property
     def parts(self) -> Url:
         """The parsed URL."""
-        parts = urlsplit(self.url)
-        is_tls, target = parts.scheme == "https", parts.path or "/"
-        query = f"?{parts.query}" if parts.query else ""
-        return Url(is_tls, parts.hostname or "", parts.port or (443 if is_tls else 80), target + query)
+        return _checked_url(self.url)
 
 
 def source_of(url: str, currency: str, path: str = "") -> PriceSource:
@@ -63,22 +60,16 @@ def source_of(url: str, currency: str, path: str = "") -> PriceSource:
         raise UsageError("invalid field; write the keys that lead to the price with dots, like data.amount")
     if url in KNOWN_URLS:
         url = KNOWN_URLS[url].format(upper=currency.upper(), lower=currency.lower())
-    _check_url(url)
+    _checked_url(url)
     return PriceSource(url, currency.upper(), path)
 
 
-def _check_url(url: str) -> None:
-    try:
-        parts = urlsplit(url)
-        host, port = parts.hostname or "", parts.port
-        host.encode("idna")  # raises for a name that no resolver accepts
-    except ValueError:
-        raise UsageError(_BAD_URL) from None
-    is_well_formed = re.fullmatch(r"[!$-~]{1,2000}", url) and re.fullmatch(r"[a-z0-9._:-]+", host)
-    if not is_well_formed or parts.scheme not in ("http", "https") or "@" in parts.netloc or port == 0:
+def _checked_url(text: str) -> Url:
+    if (url := parse_url(text)) is None:
         raise UsageError(_BAD_URL)
-    if parts.scheme == "http" and not (is_loopback(host) or is_onion(host)):
-        raise UsageError(f"anybody on the network could change a price from http://{host}; use https://")
+    if not (url.is_tls or is_loopback(url.host) or is_onion(url.host)):
+        raise UsageError(f"anybody on the network could change a price from http://{url.host}; use https://")
+    return url
 
 
 def source_file(client: DataDir) -> Path:

@@ -47,8 +47,8 @@ class HttpConnection:
         """
         self._connect = connect
         self.address = address
-        self.content_type = ""
-        """The Content-Type of the last reply."""
+        self.content_type = self.location = ""
+        """The Content-Type and the Location of the last reply."""
         self._timeout_s = timeout_s
         self._connection: http.client.HTTPConnection | None = None
         self._tls: ssl.SSLContext | None = None
@@ -110,6 +110,7 @@ class HttpConnection:
         connection.request(method, self.address.path + path, body=body, headers=dict(headers))
         reply = connection.getresponse()
         self.content_type = reply.getheader("Content-Type", "")
+        self.location = reply.getheader("Location", "")
         try:
             data = _read_body(reply, max_reply)
         finally:

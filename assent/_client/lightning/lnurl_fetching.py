@@ -1,0 +1,105 @@
+"""Fetches an invoice from the untrusted server behind a Lightning address or an LNURL (LUD-06)."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from contextlib import suppress
+from functools import partial
+from urllib.parse import quote, urljoin
+
+from assent._client.lightning.lnurl import Lnurl, check_kind
+from assent._client.lightning.public_hosts import connect_public
+from assent._client.payments.wording import msats
+from assent._client.web import get, parse_url
+from chain.connector import Connector, is_onion
+from cluster.errors import PeerError, UsageError
+from cluster.io.state_store.config import is_loopback
+from policy.profile.wording import shown
+from taproot import Invoice, Network
+from taproot.invoices import read_invoice
+
+__all__ = ["fetch_invoice"]
+
+TIMEOUT_S = 20.0
+"""The time for both requests together, with their redirects."""
+
+_MAX_REDIRECTS = 3
+
+
+def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) -> Invoice:
+    """Return a new invoice for exactly `msat`, or without it for the payee's fixed price.
+
+    Raises:
+        UsageError: the payee does not take this amount, or the LNURL is not for paying.
+        PeerError: the payee gave no such invoice.
+    """
+    # An onion service must not learn our IP address by naming a callback outside Tor.
+    connector = Connector(socks or Connector().proxy_for(lnurl.host))
+    ask = partial(_ask, connector, network, time.monotonic() + connector.timeout_s(lnurl.host, TIMEOUT_S))
+    try:
+        terms = ask(lnurl.url)
+        check_kind(terms.get("tag", ""))
+        if terms.get("tag") != "payRequest" or not terms.get("callback"):
+            raise ValueError("the reply is not a request for payment; check the address")
+        msat, callback = _amount(lnurl, terms, msat), _linked(lnurl.url, terms["callback"]).rstrip("?&")
+        text = ask(f"{callback}{'&' if '?' in callback else '?'}amount={msat}").get("pr", "")
+        if not re.match(r"(?i)\s*(lightning:)?ln(bc|tb)", text):
+            raise ValueError("the reply has no BOLT 11 invoice")
+        invoice = read_invoice(text, network)
+        if invoice.amount_msat != msat:
+            raise ValueError(f"its invoice is for {msats(invoice.amount_msat)}, not {msats(msat)}")
+    except ValueError as problem:
+        advice = "" if ";" in str(problem) else "; try later, or ask the payee for an invoice"
+        raise PeerError(f"no invoice from {lnurl.shown}: {problem}{advice}", code="no-invoice") from None
+    return invoice
+
+
+def _amount(lnurl: Lnurl, terms: dict[str, str], msat: int | None) -> int:
+    try:
+        least, most = (int(float(terms.get(name, ""))) for name in ("minSendable", "maxSendable"))
+    except (ValueError, OverflowError):
+        least = most = 0
+    if (least := max(least, 1)) > (most := min(most, 2**63)):
+        raise ValueError("the reply has no valid range of amounts")
+    if msat is None and least == most:
+        return least
+    if msat is None or not least <= msat <= most:
+        taken = f"exactly {msats(least)}" if least == most else f"from {msats(least)} to {msats(most)}"
+        raise UsageError(f"{lnurl.shown} takes {taken}; give such an amount", code="invalid-amount")
+    return msat
+
+
+def _ask(connector: Connector, network: Network, end_s: float, link: str) -> dict[str, str]:
+    connect = partial(connect_public, connector, allows_loopback=network is Network.REGTEST)
+    for _ in range(1 + _MAX_REDIRECTS):
+        if (url := parse_url(link)) is None:
+            raise ValueError("the reply has an invalid URL")
+        if not (url.is_tls or is_onion(url.host) or is_loopback(url.host)):
+            raise ValueError(f"anybody on the network could change a reply from http://{url.host}")
+        status, location, body = get(url, connect, end_s - time.monotonic())
+        if not (300 <= status < 400 and location):
+            return _fields(status, body)
+        link = _linked(link, location)
+    raise ValueError(f"the server redirects more than {_MAX_REDIRECTS} times")
+
+
+def _linked(base: str, link: str) -> str:
+    with suppress(ValueError):  # its text would quote the server
+        return urljoin(base, quote(link.strip().partition("#")[0], safe="%/:?=&[]@!$'()*+,;"))
+    return ""
+
+
+def _fields(status: int, body: bytes) -> dict[str, str]:
+    """Return a reply's texts and numbers, as text. LUD-01 gives the status no meaning."""
+    reply = None
+    with suppress(ValueError, RecursionError):
+        reply = json.loads(body, parse_int=str, parse_float=str, strict=False)
+    if not isinstance(reply, dict):
+        raise ValueError(f"the reply (status {status}) is not LNURL's JSON; check the address, or try later")
+    fields = {name: value for name, value in reply.items() if isinstance(value, str)}
+    if fields.get("status", "").upper() == "ERROR":
+        reason = shown(fields.get("reason", ""), 200)[:201].replace('"', "'")
+        raise ValueError(f'its server says "{reason}"')
+    return fields
