@@ -9,13 +9,13 @@ from contextlib import suppress
 from functools import partial
 from urllib.parse import quote, urljoin
 
-from assent._client.lightning.lnurl import Lnurl, check_kind
 from assent._client.lightning.public_hosts import connect_public
 from assent._client.payments.wording import msats
 from assent._client.web import get, parse_url
 from chain.connector import Connector, is_onion
 from cluster.errors import PeerError, UsageError
 from cluster.io.state_store.config import is_loopback
+from cluster.protocol.inputs.lnurl import Lnurl, check_kind
 from policy.profile.wording import shown
 from taproot import Invoice, Network
 from taproot.invoices import read_invoice
@@ -75,7 +75,7 @@ def _ask(connector: Connector, network: Network, end_s: float, link: str) -> dic
     connect = partial(connect_public, connector, allows_loopback=network is Network.REGTEST)
     for _ in range(1 + _MAX_REDIRECTS):
         if (url := parse_url(link)) is None:
-            raise ValueError("the reply has an invalid URL")
+            raise ValueError("it leads to an invalid URL")
         if not (url.is_tls or is_onion(url.host) or is_loopback(url.host)):
             raise ValueError(f"anybody on the network could change a reply from http://{url.host}")
         status, location, body = get(url, connect, end_s - time.monotonic())

@@ -14,6 +14,7 @@ __all__ = ["Lnurl", "check_kind", "is_lnurl", "read_lnurl"]
 _PREFIX = r"(?i)\s*(?:lightning:(?://)?)?"
 _FALLBACK = r"(?i:https?://\S*[?&]lightning=(?:lightning(?::|%3a))?(lnurl1\w*))"
 _NAME, _DOMAIN = r"(?!\.+(?:@|$))[a-z0-9._+-]{1,64}", r"[a-z0-9.-]{1,253}(?::[0-9]{1,5})?"
+_URL = r"(?ai)(https?)://((?:[\w-]{1,63}\.)*[\w-]{1,63}|\[[0-9a-f:.]+\])\.?(:\d{1,5})?([/?][!$-~]*)?"
 _WELL_KNOWN = "/.well-known/lnurlp/"
 _SCHEMES = {"lnurlw": "withdrawRequest", "lnurlc": "channelRequest", "keyauth": "login"}
 _PURPOSES = {"withdrawRequest": "withdrawing", "channelRequest": "opening a channel", "login": "logging in"}
@@ -41,22 +42,20 @@ def is_lnurl(typed: str) -> bool:
 
 def read_lnurl(typed: str) -> Lnurl:
     """Parse an address or an LNURL for paying. Raise UsageError if it is invalid or of another kind."""
-    from assent._client.web import parse_url  # loads TLS, which most payments do not need
-
     text = re.sub(_PREFIX, "", typed, count=1).strip()
     if foreign := re.search(r"[^\0-~]", text):  # before `lower`, which turns some into ASCII
         raise _invalid(
             f"the address has the character U+{ord(foreign[0]):04X}, which is not ASCII and may imitate "
             "another; ask the payee for the address in plain letters"
         )
-    if (url := parse_url(_url_in(text).partition("#")[0])) is None:
+    url = re.fullmatch(_URL, _url_in(text).partition("#")[0])
+    if url is None or len(url[0]) >= 2_000 or len(url[2]) > 253:
         raise _invalid("this is not a valid Lightning address (name@example.com) or LNURL; copy it again")
-    for kind in re.findall(r"[?&]tag=(\w+)", url.target):
+    scheme, host, port, target = url[1].lower(), url[2].lower(), url[3] or "", url[4] or "/"
+    for kind in re.findall(r"[?&]tag=(\w+)", target):
         check_kind(kind)
-    host = f"[{url.host}]" if ":" in url.host else url.host.removesuffix(".")
-    domain = host if url.port == (443 if url.is_tls else 80) else f"{host}:{url.port}"
-    link = f"{'https' if url.is_tls else 'http'}://{domain}{url.target}"
-    address = f"{url.target.removeprefix(_WELL_KNOWN)}@{domain}"
+    domain = host if port == (":443" if scheme == "https" else ":80") else host + port
+    link, address = f"{scheme}://{domain}{target}", f"{target.removeprefix(_WELL_KNOWN)}@{domain}"
     return Lnurl(address if _address_url(address) == link else _encoded(link.encode()), link, host)
 
 
