@@ -125,8 +125,15 @@ peers-ci: $(CHAIN)
 	@tests/peers/lnd/build
 	@if command -v cargo > /dev/null; then tests/peers/txoo/build; else echo "no cargo: txoo is not built" >&2; fi
 
+# The library of the tests' Lightning address. It needs Python 3.12 or older, and cannot be imported with bitstring 5.
+$(PEERS)/lnurl/ready: | $(READY)
+	@$(PY) -m venv --clear "$(@D)"
+	@if $(PY) -c 'import sys; sys.exit(sys.version_info >= (3, 13))'; then \
+		"$(@D)/bin/python" -m pip install --quiet --disable-pip-version-check --no-input \
+		"lnurl == 2.0.2" "bitstring < 5" && touch "$@"; else echo "Python 3.13: lnurl is not installed" >&2; fi
+
 # And LDK, which takes minutes too, and whose tests only TIER=all and TIER=soak run.
-peers: peers-ci
+peers: peers-ci $(PEERS)/lnurl/ready
 	@if command -v cargo > /dev/null; then tests/peers/ldk/build; else echo "no cargo: LDK is not built" >&2; fi
 
 # Drives Debian's chromium for the tests of the phone's page; without it they are skipped.

@@ -20,6 +20,7 @@ INPUTS = {
     "lnd's Taproot vectors": r"Taproot vectors",
     "lnd": r"needs lnd",
     "LDK": r"needs LDK",
+    "lnurl": r"needs the lnurl",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",
