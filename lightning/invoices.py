@@ -1,4 +1,4 @@
-"""Reads what a payer needs from an invoice (BOLT 11), and writes our own invoices."""
+"""Reads what a payer needs from an invoice (BOLT 11 or 12), and writes our own invoices."""
 
 from __future__ import annotations
 
@@ -11,18 +11,23 @@ from curve import Point
 from lightning.node_key import NodeKey
 from lightning.values import U16, U32, Bytes33, Value
 from taproot import bolt11
-from taproot.invoices import MAX_INVOICE_CHARS, NotProven, first_field, lacking_feature, read_fields
+from taproot.blinded_paths import BlindedPath, read_paths
+from taproot.invoices import BLINDED_FEATURES, NotProven, first_field, lacking_feature, read_fields
+from taproot.offer_invoices import INVALID, PAY_FEATURES, PAY_PATHS, PAY_TERMS
+from taproot.offers import fields_of, refused_as, requires
 from taproot.spend import Invoice, Network
+from taproot.tlv import Reader
 
 FINAL_DELTA = 144
 """The blocks that an HTLC for one of our invoices must have left."""
 
 MAX_HINTS = 20
-"""The most paths of hints that are read or written."""
+"""The most blinded paths, or paths of hints, that are read or written."""
 
 _DEFAULT_DELTA = 18
 _ONION, _SECRET, _PARTS, _METADATA = 8, 14, 16, 48
 _OUR_FEATURES = 1 << _ONION | 1 << _SECRET | 1 << _PARTS + 1
+_PATH_TERMS = struct.Struct(">IIHQQ")
 _HINT = struct.Struct(">33sQIIH")
 
 
@@ -40,8 +45,22 @@ Hints = tuple[tuple[Hint, ...], ...]
 """Paths that each end at the payee."""
 
 
+class PayPath(Struct, frozen=True):
+    """A blinded path to the payee, with the fee and delay of all its hops, and the amounts that it carries."""
+
+    path: BlindedPath
+    base_msat: int
+    ppm: int
+    delta: int
+    min_msat: int
+    max_msat: int
+
+
 class Payable(Struct, frozen=True):
-    """An invoice with an amount. `may_split` is True if the payee takes a payment in parts."""
+    """An invoice with an amount. `may_split` is True if the payee takes a payment in parts.
+
+    A blinded invoice has `paths` in place of `secret`, `final_delta` and `hints`.
+    """
 
     invoice: Invoice
     secret: bytes
@@ -50,6 +69,7 @@ class Payable(Struct, frozen=True):
     may_split: bool = False
     metadata: bytes | None = None
     description_hash: bytes | None = None
+    paths: tuple[PayPath, ...] = ()
 
     @property
     def msat(self) -> int:
@@ -58,7 +78,7 @@ class Payable(Struct, frozen=True):
 
     @property
     def payee(self) -> bytes:
-        """The node id that signed the invoice."""
+        """The key that signed the invoice."""
         return self.invoice.payee
 
     @property
@@ -87,11 +107,17 @@ def read_payable(text: str, network: str) -> Payable:
     invoice, fields = read_fields(text, Network(network))
     if not invoice.amount_msat:
         raise NotProven("invoice-amount", "the invoice names no amount; ask for one that does")
-    features = bolt11.number_of(first_field(fields, "9") or "")
+    if invoice.offer_id:
+        return _payable_of_offer(invoice)
+    features = bolt11.number_of(first_field(fields, "9") or "") & ~(BLINDED_FEATURES * invoice.is_blinded)
     required = {bit for bit in range(0, features.bit_length(), 2) if features >> bit & 1}
     if lacking := required - {_ONION, _SECRET, _PARTS, _METADATA}:
         raise lacking_feature(min(lacking))
     delta, metadata, hashed = (first_field(fields, letter) for letter in "cmh")
+    if invoice.is_blinded:
+        with refused_as("invoice-form", INVALID):
+            paths = _usable([_blinded(words) for letter, words in fields if letter == bolt11.BLINDED_PATH])
+        return Payable(invoice, b"", 0, may_split=bool(features >> _PARTS & 3), paths=paths)
     return Payable(
         invoice,
         bolt11.bytes_of(first_field(fields, "s") or ""),
@@ -121,9 +147,41 @@ def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
     ]
     prefix, words = bolt11.unsigned(Network(network), terms.msat, terms.made_s, fields)
     text = bolt11.encode(prefix, words, key.sign(bolt11.digest_of(prefix, words)))
-    if len(text) > MAX_INVOICE_CHARS:
-        raise ValueError(f"an invoice has at most {MAX_INVOICE_CHARS} characters")
+    if len(text) > bolt11.MAX_CHARS:
+        raise ValueError(f"an invoice has at most {bolt11.MAX_CHARS} characters")
     return text
+
+
+def _payable_of_offer(invoice: Invoice) -> Payable:
+    fields = fields_of("lni1", invoice.text)
+    terms, features = Reader(fields[PAY_TERMS]), int.from_bytes(fields.get(PAY_FEATURES, b""))
+    with refused_as("invoice-form", INVALID):
+        paths = _usable([(path, _path_terms(terms)) for path in read_paths(fields[PAY_PATHS])])
+        if terms.left:
+            raise ValueError("it has the fees of more paths than it has")
+    return Payable(invoice, b"", 0, may_split=bool(features >> _PARTS & 3), paths=paths)
+
+
+def _blinded(words: str) -> tuple[BlindedPath, tuple[int, ...]]:
+    """Return the path and the terms in a field of bLIP 39, whose first hop has its real node id."""
+    reader = Reader(bolt11.bytes_of(words))
+    terms, key = _path_terms(reader), reader.point()
+    hops = tuple((reader.point(), reader.take(reader.bigsize())) for _ in range(reader.number(1)))
+    if not hops or reader.left:
+        raise ValueError("a blinded path is malformed")
+    return BlindedPath(hops[0][0], key, hops), terms
+
+
+def _path_terms(reader: Reader) -> tuple[int, ...]:
+    """Return the numbers of the next `PayPath`, or none if that path requires a feature."""
+    terms = _PATH_TERMS.unpack(reader.take(_PATH_TERMS.size))
+    return () if requires(reader.take(reader.number(2))) else terms
+
+
+def _usable(paths: list[tuple[BlindedPath, tuple[int, ...]]]) -> tuple[PayPath, ...]:
+    if not (usable := tuple(PayPath(path, *terms) for path, terms in paths if terms)):
+        raise ValueError("each of its paths requires a feature that Assent lacks")
+    return usable[:MAX_HINTS]
 
 
 def _packed(hint: Hint) -> bytes:

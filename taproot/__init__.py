@@ -33,6 +33,7 @@ from taproot.scripts import address_in, address_to_script, script_to_address, sc
 from taproot.sighash import signing_tasks
 from taproot.spend import (
     NODE,
+    OFFER,
     SIGHASH_ALL,
     SIGHASH_DEFAULT,
     ChannelPayment,
@@ -50,7 +51,9 @@ from taproot.spend import (
     TapLeaf,
     Unproven,
     WalletPath,
+    is_lightning_payee,
     node_of,
+    offer_of,
 )
 from taproot.wallet import CHANGE, RECEIVE, Child, PublicWallet, wallet_chain_code
 from taproot.wallet_policy import WalletPolicy, wallet_policy
@@ -76,6 +79,9 @@ __all__ = [
     "Unproven",
     "NODE",
     "node_of",
+    "OFFER",
+    "offer_of",
+    "is_lightning_payee",
     "read_payee",
     "payee_text",
     "SigningTask",

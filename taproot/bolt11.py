@@ -6,6 +6,7 @@ The 5-bit words of bech32 are kept as text, one character each. A field is named
 from __future__ import annotations
 
 import re
+from base64 import b32encode
 from collections.abc import Iterable
 from functools import reduce
 from hashlib import sha256
@@ -14,9 +15,17 @@ from typing import NamedTuple
 
 from taproot.spend import Network
 
+MAX_CHARS = 7_089
+"""The maximum length of what a user may paste: the capacity of a QR code, which is also lnd's limit."""
+
+LATEST_S = 2**36
+BLINDED_PATH = "5"
+"""The tag of a field with a blinded path (bLIP 39)."""
+
 _ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _AS_DIGITS = str.maketrans(_ALPHABET, "0123456789abcdefghijklmnopqrstuv")
 _AS_VALUES = bytes.maketrans(_ALPHABET.encode(), bytes(range(32)))
+_FROM_BASE32 = bytes.maketrans(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", _ALPHABET.encode())
 _GENERATOR = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
 _FEEDBACK = [
     reduce(xor, (term for bit, term in enumerate(_GENERATOR) if top >> bit & 1), 0) for top in range(32)
@@ -67,8 +76,12 @@ def number_words(number: int, count: int = 0) -> str:
 
 def bytes_words(data: bytes) -> str:
     """Return the words of `data`, padded with zeros."""
-    count = -(-8 * len(data) // 5)
-    return number_words(int.from_bytes(data) << 5 * count - 8 * len(data), count)
+    return b32encode(data).translate(_FROM_BASE32, b"=").decode()
+
+
+def unwrapped(typed: str) -> str:
+    """Return an invoice or an offer without white space and `lightning:`."""
+    return re.sub(r"^lightning:(//)?", "", "".join(typed.split()), flags=re.IGNORECASE)
 
 
 def decode(text: str) -> Decoded:

@@ -28,7 +28,7 @@ from taproot.spend import (
     SpendInput,
     SpendOutput,
     WalletPath,
-    node_of,
+    is_lightning_payee,
 )
 from taproot.swap_fields import MOST_SWAPS, TERMS, is_about_swap, locked_in, proven
 from taproot.swaps import SWAPS
@@ -329,7 +329,7 @@ def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutpu
     assert psbt_out.script_pub_key is not None
     assert psbt_out.amount is not None
     script = bytes(psbt_out.script_pub_key)
-    if node_of(script):
+    if is_lightning_payee(script):
         raise PsbtRefused(
             "bad-output",
             where,

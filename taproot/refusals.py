@@ -6,6 +6,8 @@ for people and may include a library's error message, truncated and made printab
 
 from msgspec import Struct
 
+from taproot.spend import Unproven
+
 REFUSALS = {
     # the frame
     "too-large": "the PSBT exceeds the limit on bytes, inputs or outputs",
@@ -87,3 +89,11 @@ class faults_refused(Struct):  # noqa: N801
 def _printable(fault: Exception) -> str:
     message = f"{type(fault).__name__} {fault}"[:_LONGEST_TEXT]
     return "".join(char if " " <= char <= "~" else "?" for char in message)
+
+
+class NotProven(ValueError):
+    """An invoice or swap failed verification. `why` holds the code and the reason."""
+
+    def __init__(self, code: str, text: str) -> None:
+        super().__init__(text)
+        self.why = Unproven(code, text)

@@ -50,16 +50,30 @@ class WalletPath(Struct, frozen=True, order=True):
 NODE = b"\xff"
 """The prefix that marks a payee as a Lightning node ID. Output scripts that look like such a payee are refused."""
 
+OFFER = NODE + b"\x0c"
+"""The prefix that marks a payee as the id of an offer (BOLT 12). No node ID starts with its second byte."""
+
+
+def is_lightning_payee(payee: bytes) -> bool:
+    """Return True if `payee` is a Lightning node or an offer, and False if it is a script."""
+    return len(payee) == 34 and payee.startswith(NODE)
+
+
+def offer_of(payee: bytes) -> bytes:
+    """Return the offer's id (32 bytes) in `payee`, or empty bytes if the payee is no offer."""
+    return payee[2:] if len(payee) == 34 and payee.startswith(OFFER) else b""
+
 
 def node_of(payee: bytes) -> bytes:
-    """Return the Lightning node ID (33 bytes) in `payee`, or empty bytes if the payee is a script."""
-    return payee[1:] if len(payee) == 34 and payee.startswith(NODE) else b""
+    """Return the Lightning node ID (33 bytes) in `payee`, or empty bytes if the payee is no node."""
+    return payee[1:] if is_lightning_payee(payee) and not offer_of(payee) else b""
 
 
 class Invoice(Struct, frozen=True):
-    """A Lightning invoice (BOLT 11) signed by the node `payee` (33 bytes).
+    """A Lightning invoice (BOLT 11, or BOLT 12 if it has an `offer_id`) signed by the key `payee` (33 bytes).
 
     `words` is its unverified description. `amount_sats` is rounded up, and is 0 if the invoice has no amount.
+    If it `is_blinded`, its paths hide the node, and `payee` need not be a node's key. `issuer` is an unverified name.
     """
 
     text: str
@@ -71,6 +85,19 @@ class Invoice(Struct, frozen=True):
     expires_s: int
     words: str
     amount_msat: int = 0
+    offer_id: bytes = b""
+    is_blinded: bool = False
+    issuer: str = ""
+
+    @property
+    def policy_payee(self) -> bytes:
+        """The payee that policies judge: the offer if there is one, or else the signer."""
+        return OFFER + self.offer_id if self.offer_id else NODE + self.payee
+
+    @property
+    def payee_name(self) -> str:
+        """`policy_payee` as `offer:ID` or `node:KEY`."""
+        return f"offer:{self.offer_id.hex()}" if self.offer_id else f"node:{self.payee.hex()}"
 
 
 class ChannelPayment(Struct, frozen=True):
@@ -254,9 +281,8 @@ class Spend(Struct, frozen=True, dict=True):
 
 def spend_of_payment(payment: ChannelPayment) -> Spend:
     """Return a payment through channels in the form that policies judge and people are shown."""
-    invoice = payment.invoice
-    address, fee_sats = f"node:{invoice.payee.hex()}", -(-payment.max_fee_msat // 1000)
-    output = SpendOutput(0, invoice.amount_sats, NODE + invoice.payee, address, "lightning", None)
+    invoice, fee_sats = payment.invoice, -(-payment.max_fee_msat // 1000)
+    output = SpendOutput(0, invoice.amount_sats, invoice.policy_payee, invoice.payee_name, "lightning", None)
     return Spend(invoice.network, 2, 0, (), (output,), fee_sats, 0, b"", b"", 0, 0, channel_payment=payment)
 
 

@@ -63,10 +63,19 @@ def _key(wallet: PublicWallet) -> WalletKey:
     return WalletKey(wallet.key.key, branches=(SWAPS, SWAPS))
 
 
+def check_swappable(invoice: Invoice) -> None:
+    """Raise NotProven for an invoice with blinded paths, since a swap's payee is judged and shown as a node."""
+    if invoice.is_blinded:
+        raise NotProven(
+            "invoice-form", "the invoice has blinded paths, which only channels pay; ask for a plain invoice"
+        )
+
+
 def lockup_of(swap: Swap, wallet: PublicWallet) -> Lockup:
     """Build the Taproot output that holds the coins of `swap`. Raise NotProven if the swap's terms are invalid."""
     from btclib.hashes import ripemd160
 
+    check_swappable(swap.invoice)
     if not 0 < swap.timeout < AFTER_IS_TIME or not 0 <= swap.index < HARDENED:
         raise NotProven(
             "swap-refund", "the refund's timeout is not a block height, or its key index is out of range"
