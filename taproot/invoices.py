@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from curve import Point, ecdsa_recover, ecdsa_verify
 from taproot import bolt11
-from taproot.refusals import NotProven as NotProven
+from taproot.refusals import NotProven as NotProven  # noqa: PLC0414
 from taproot.scripts import address_to_script, script_to_address
 from taproot.spend import MAX_MONEY_SATS, NODE, OFFER, Invoice, Network, node_of, offer_of
 

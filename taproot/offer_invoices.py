@@ -19,6 +19,7 @@ _NEEDED = {NONCE, PAYER_ID, PAY_PATHS, PAY_TERMS, MADE, HASH, MSAT, SIGNER, SIGN
 _KNOWN = {*range(92), *range(160, 178), SIGNATURE}
 _UNSIGNED = range(240, 1001)
 _DEFAULT_LIFE_S, _PARTS = 7_200, 16
+_MAX_TEXT_CHARS = 639  # as in BOLT 11, for which records and screens are sized
 
 
 def read_offer_invoice(text: str) -> Invoice:
@@ -38,8 +39,9 @@ def read_offer_invoice(text: str) -> Invoice:
     if not is_signed or signer not in offer.signers:
         raise NotProven("offer-issuer", "the invoice is not signed by the issuer of its offer")
     _check_amount(offer, quantity, asked_msat, msat)
-    terms = network, signer, -(-msat // 1000), fields[HASH], made_s, expires_s, offer.words, msat
-    return Invoice(text.replace("+", ""), *terms, offer.offer_id, is_blinded=True, issuer=offer.issuer)
+    words, issuer = offer.words[:_MAX_TEXT_CHARS], offer.issuer[:_MAX_TEXT_CHARS]
+    terms = network, signer, -(-msat // 1000), fields[HASH], made_s, expires_s, words, msat
+    return Invoice(text.replace("+", ""), *terms, offer.offer_id, is_blinded=True, issuer=issuer)
 
 
 def _check_form(fields: Fields) -> None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from taproot.tlv import MAX_RECORDS as MAX_RECORDS
-from taproot.tlv import Reader as Reader
-from taproot.tlv import Records as Records
-from taproot.tlv import WireError as WireError
-from taproot.tlv import bigsize as bigsize
-from taproot.tlv import write_records as write_records
+from taproot.tlv import MAX_RECORDS as MAX_RECORDS  # noqa: PLC0414
+from taproot.tlv import Reader as Reader  # noqa: PLC0414
+from taproot.tlv import Records as Records  # noqa: PLC0414
+from taproot.tlv import WireError as WireError  # noqa: PLC0414
+from taproot.tlv import bigsize as bigsize  # noqa: PLC0414
+from taproot.tlv import write_records as write_records  # noqa: PLC0414
 
 MAX_MESSAGE_BYTES = 65_535
 

@@ -19,6 +19,7 @@ _FORCE = "close the channel by force, unless the machines were restored from a c
 _HOST = f"the host or the peer is faulty or hostile; if it persists, {_FORCE}"
 _ROOM = f"for our payment, wait or pay less; if the peer broke the channel's terms, {_FORCE}"
 _OTHER_TERMS = "ask the peer for other terms, or change the `channels` section"
+_FALSE_INVOICE = "an honest client orders no such invoice; check whether its key was stolen"
 _CLAIM = "a coordinator is faulty, or the members' chain backends disagree; compare them with `assent status`"
 
 AT_THE_VERDICT = {
@@ -117,6 +118,14 @@ AT_THE_VERDICT = {
         "offer a lower fee, or raise `channels.close_fee`",
     ),
     "policy-payment-request": Rule("A client of the roster signed this order, for this wallet.", _HOST),
+    "policy-offer-issuer": Rule(
+        "An offer's invoice is signed by the offer's key or, if it has none, by the last key of one of its paths.",
+        _FALSE_INVOICE,
+    ),
+    "policy-offer-amount": Rule(
+        "An offer's invoice has the requested amount, which is price times quantity if the price is in bitcoin.",
+        _FALSE_INVOICE,
+    ),
     "policy-payment-fee": Rule(
         "A payment's fee cap is at most `payments.fee` plus `payments.fee_share` of its amount.",
         "ask for a lower fee cap, or raise `channels.payments`",

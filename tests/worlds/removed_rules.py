@@ -20,6 +20,7 @@ import pytest
 from worlds.channel_log import tag_of
 
 from policy.judging import payments
+from taproot import invoices
 
 ROOT = Path(__file__).parents[2]
 _MEMBERS_CODE = (
@@ -28,8 +29,9 @@ _MEMBERS_CODE = (
     "cluster/features/channels/signer/*.py",
     "policy/judging/channels.py",
     "policy/judging/exit_coins.py",
+    "taproot/offer_invoices.py",
 )
-_REFUSES = re.compile(r"raise Refusal\(|yield (Violation|Reason|_refusal)\(")
+_REFUSES = re.compile(r"raise (Refusal|NotProven)\(|yield (Violation|Reason|_refusal)\(")
 ANY_TAG = "tag"
 """The name of the variable in a refusal whose tag comes from the caller."""
 
@@ -79,6 +81,7 @@ def remove_rule(patch, tag):
     checks = tuple(row for row in payments.CHECKS if row[0] != tag)
     assert tag in refusals() or checks != payments.CHECKS, f"no member refuses with {tag}"
     patch.setattr(payments, "CHECKS", checks)
+    patch.setattr(invoices, "_read", cache(unwrap(invoices._read)))  # so that no false invoice stays cached
     for module, names, node in (*refusals().get(tag, ()), *refusals()[ANY_TAG]):
         function = unwrap(reduce(getattr, names, module))
         patch.setattr(getattr(function, "__func__", function), "__code__", _compiled(module, node, tag))
@@ -113,6 +116,7 @@ def _tag_in(statement, module):
                 return ANY_TAG
             value = _value(named, module)
             tag = getattr(value, "tag", value)
+            tag = f"policy-{tag}" if isinstance(tag, str) and tag.startswith("offer-") else tag
             return tag if isinstance(tag, str) and tag.startswith("policy-") else None
     return None
 

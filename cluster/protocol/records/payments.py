@@ -14,13 +14,14 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.records.own import OWN_KINDS
 from cluster.protocol.records.tokens import TOKEN_KINDS
+from taproot.invoices import MAX_ORDERED_CHARS
 
 MAX_KEY_CHARS = 128
 MAX_NAME_CHARS = 255
 
 _Sats = Annotated[int, Meta(ge=0, le=2**53)]
 _Msat = Annotated[int, Meta(ge=0, le=21 * 10**17)]
-_Invoice = Annotated[str, Meta(max_length=7_089)]
+_Invoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
 
 

@@ -13,7 +13,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
-from taproot.invoices import NotProven, read_invoice
+from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
 from taproot.spend import ChannelPayment, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
@@ -26,7 +26,7 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True):
     The payment may enter the wallet's channel log until that has the height `last_height`.
     """
 
-    invoice: Annotated[str, Meta(max_length=7_089)]
+    invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
     max_fee_msat: Annotated[int, Meta(ge=0, le=21 * 10**17)]
     last_block: Annotated[int, Meta(ge=0, lt=500_000_000)]
     last_height: Annotated[int, Meta(ge=0, lt=2**62)]
@@ -66,7 +66,8 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
     try:
         invoice = read_invoice(order.invoice, wallet.public.network)
     except NotProven as bad:
-        raise BadRequest(bad.why.code, bad.why.text) from None
+        prefix = "policy-" if bad.why.code.startswith("offer-") else ""
+        raise BadRequest(prefix + bad.why.code, bad.why.text) from None
     if invoice.text != order.invoice:
         raise BadRequest("payment-order", "an order must have its invoice in lower case and without a prefix")
     if not invoice.amount_msat:
