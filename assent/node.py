@@ -10,6 +10,8 @@ own.
 
 from __future__ import annotations
 
+import os
+import time
 from base64 import b64encode
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypeVar
@@ -42,6 +44,7 @@ from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
+from policy.judging.grants import ANY_COUNT
 
 if TYPE_CHECKING:
     from cluster.protocol.members.statements import Edits
@@ -220,6 +223,29 @@ class Node(Process):
     def grants(self) -> list[replies.GrantShown]:
         """Return the grants (pre-approved payments) that have not been revoked, oldest first."""
         return self._call(requests.ListGrants()).grants
+
+    def make_grant(
+        self,
+        to: str,
+        signer: Signer,
+        *,
+        sum_sats: int,
+        until_ms: int,
+        payments: int = ANY_COUNT,
+        wallet: str = "",
+    ) -> replies.GrantShown:
+        """Sign and store a grant to an address, an offer or `node:KEY`. For an offer, the sum includes routing fees."""
+        from cluster.admin.grant_wallets import granting_wallet
+        from cluster.protocol.inputs.policy_payees import read_grant_payee
+        from cluster.signer.judge.grants import GrantBody, sign_grant
+        from taproot import Network
+
+        now_ms = time.time_ns() // 1_000_000
+        payee = read_grant_payee(to, Network(self.datadir.network), "to", now_ms)
+        wallets = {each.name: (bytes.fromhex(each.wallet_id), each.scheme) for each in self.wallets()}
+        wallet_id = granting_wallet(wallets, wallet, payee)
+        body = GrantBody(wallet_id, payee, sum_sats, until_ms, payments, "", now_ms, os.urandom(32))
+        return self.give_grant(*sign_grant(body, signer), signer)
 
     def give_grant(self, grant: bytes, signature: bytes, signer: Signer) -> replies.GrantShown:
         """Store a grant: the owner's signed pre-approval of payments to one payee.

@@ -25,7 +25,7 @@ from cluster.protocol.messages.codec import BadMessage, MessageSigner, decode, e
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.records.payments import IntentRecord, PaymentKind
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
-from taproot import Network, OutPoint, node_of
+from taproot import Network, OutPoint, is_lightning_payee
 
 __all__ = [
     "VerifiedIntent",
@@ -66,7 +66,7 @@ def drafted_terms(wallet: SyncedWallet, payments: Sequence[tuple[bytes, int]]) -
 
     The third value is True if another unused intent names that coin too.
     """
-    if not payments or any(node_of(payee) for payee, _ in payments):
+    if not payments or any(is_lightning_payee(payee) for payee, _ in payments):
         raise UsageError(
             "an intent without a payee's address needs --coin and --max-fee; to pay one, give PAYEE AMOUNT",
             code="missing-option",

@@ -19,7 +19,6 @@ __all__ = [
     "duration_s",
     "rescue_coordinator_of",
     "intended_payment",
-    "payee_of",
     "rate_kvb",
     "script_of",
 ]
@@ -44,11 +43,6 @@ def rate_kvb(text: str, option: str) -> int:
 def script_of(text: str, network: str, option: str) -> bytes:
     """Parse an address of this network, or a link to one, into its output script."""
     return read_destination(text, Network(network), option).script
-
-
-def payee_of(text: str, network: str, option: str) -> bytes:
-    """Parse an address, or `node:` and a Lightning node's key, into the bytes by which policies identify a payee."""
-    return read_policy_payee(text, Network(network), option).script
 
 
 def intended_payment(payee: str, amount: str, network: str) -> tuple[bytes, int]:

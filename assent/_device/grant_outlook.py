@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from assent._client.signing.phones import known_phones
 from assent._device.policies.policies import active_texts
@@ -25,7 +26,8 @@ from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.protocol.wallets.charter import Charter
 from policy.explaining.grant_demands import grant_demands
 from policy.profile.profile import Profile
-from taproot import node_of
+from policy.profile.wording import sats
+from taproot import is_lightning_payee, offer_of
 
 __all__ = ["GrantOutlook", "grant_outlooks", "outlook_of"]
 
@@ -91,12 +93,24 @@ def grant_outlooks(datadir: DataDir, grants: Sequence[GrantShown]) -> dict[str, 
             required = [node.name for node in nodes if node.role == grant.must_sign]
             demands = [demand.describe() for demand in grant_demands(profile, payee, _most_sats(grant))]
             outlooks[grant.id] = outlook_of(kinds, _nodes_needed(charter, payee), required, demands)
+            if offer_of(payee) and not outlooks[grant.id].needs_person:
+                outlooks[grant.id] = replace(outlooks[grant.id], summary=_total(grant, charter), steps={})
     return outlooks
+
+
+def _total(grant: GrantShown, charter: Charter) -> str:
+    total = f"{sats(grant.sum_sats)} in all, fees included"
+    if channel_quorum(charter) == charter.n:
+        return (
+            f"every payment needs this member, so this grant pays at most {total}; "
+            "another member needs it too only if its policy would ask"
+        )
+    return f"the others can pay without this member, so the limit of {total}, holds once every member has this grant"
 
 
 def _nodes_needed(charter: Charter, payee: bytes) -> int:
     outside_keys = sum(index >= charter.n for index in charter.cosigners)
-    return max(charter.t - outside_keys, channel_quorum(charter) if node_of(payee) else 1)
+    return max(charter.t - outside_keys, channel_quorum(charter) if is_lightning_payee(payee) else 1)
 
 
 def _most_sats(grant: GrantShown) -> int:

@@ -13,6 +13,7 @@ from assent._device.approvals import only_match
 from assent._device.policies.profile_files import wall_ms
 from assent.node import Node
 from cluster.admin.facts import grant_facts
+from cluster.admin.grant_wallets import granting_wallet
 from cluster.admin.replies import GrantShown
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
@@ -22,28 +23,20 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, WalletRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.wallets.channel_wallet import meant
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.grants import ActiveGrant, GrantBody, Grants, sign_grant
 
 __all__ = ["draft_grant", "list_grants", "make_grant", "revoke_grant", "wallet_for_grant"]
 
 
-def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
-    """Return the id of the node's wallet `name` (empty: its only wallet). Raise ConfigError otherwise."""
+def wallet_for_grant(datadir: DataDir, name: str, payee: bytes) -> bytes:
+    """Return the id of the node's wallet `name` (empty: the only one for `payee`). Raise ConfigError otherwise."""
     role = read_config(datadir).role
     if role != "node":
         raise ConfigError(
             f"{datadir.path}: this is a {role}'s data directory; make grants on a node", code="wrong-role"
         )
-    wallets = _wallets(datadir)
-    matches = meant(name, wallets, lambda key: (key, wallets[key][1]))
-    if len(matches) != 1:
-        raise ConfigError(
-            f"the grant must name one of this node's wallets: {', '.join(sorted(wallets)) or 'none'}",
-            code="unknown-wallet" if name or not wallets else "ambiguous-wallet",
-        )
-    return wallets[matches[0]][0]
+    return granting_wallet(_wallets(datadir), name, payee)
 
 
 def draft_grant(

@@ -7,20 +7,27 @@ from functools import partial
 import click
 from msgspec.structs import asdict
 
-from assent._client.values import payee_of
+from assent._client.price.converting import converted_sats
+from assent._client.values import duration_s
 from assent._device.approvals import hex_prefix
 from assent._device.grant_outlook import GrantOutlook, grant_outlooks
 from assent._device.grants import draft_grant, list_grants, make_grant, revoke_grant, wallet_for_grant
+from assent._device.policies.profile_files import wall_ms
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
 from assent.cli.owner import unlock_node
+from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.admin.replies import GrantShown
-from cluster.errors import ClusterError
-from cluster.protocol.inputs.amounts import amount_sats
+from cluster.errors import ClusterError, Refused, UsageError
 from cluster.protocol.inputs.dates import until_ms
+from cluster.protocol.inputs.policy_payees import read_grant_payee
 from policy.judging.granting import until as last_day
-from policy.profile.wording import sats
+from policy.judging.grants import ANY_COUNT
+from policy.profile.wording import sats, shown
+from taproot import Network, offer_of
+from taproot.invoices import is_offer
+from taproot.offers import read_offer
 
 __all__ = ["grant"]
 
@@ -41,19 +48,24 @@ def grant() -> None:
     "payee",
     required=True,
     metavar="ADDRESS",
-    help="The payee's Bitcoin address, or node:KEY with the public key of a Lightning node.",
+    help="The payee's Bitcoin address or offer (lno1...), or node:KEY with the public key of a Lightning node.",
 )
 @click.option(
-    "--sum", "total", required=True, metavar="AMOUNT", help="Maximum total of all payments, such as 0.01btc."
+    "--sum",
+    "total",
+    required=True,
+    metavar="AMOUNT",
+    help="Maximum total of all payments, such as 0.01btc, or 10USD at the present price. "
+    "For an offer it includes routing fees.",
 )
 @click.option(
     "--until",
-    required=True,
     metavar="DATE",
     help="Last day (UTC) on which payments are pre-approved, such as 2027-01-31.",
 )
+@click.option("--for", "life", metavar="DURATION", help="Instead of --until: how long from now, such as 2d.")
 @click.option(
-    "--payments", required=True, type=click.IntRange(1, 2**31 - 1), help="Maximum number of payments."
+    "--payments", type=click.IntRange(1, ANY_COUNT), help="Maximum number of payments. Optional for an offer."
 )
 @click.option(
     "--must-sign",
@@ -65,8 +77,18 @@ def grant() -> None:
         "only a fraction, so that different groups of signers cannot together exceed the total."
     ),
 )
+@click.option("--yes", is_flag=True, help="Do not ask to confirm the sats of a sum in another currency.")
 def grant_make(
-    call: Call, *, wallet: str, payee: str, total: str, until: str, payments: int, must_sign: str
+    call: Call,
+    *,
+    wallet: str,
+    payee: str,
+    total: str,
+    until: str | None,
+    life: str | None,
+    payments: int | None,
+    must_sign: str,
+    yes: bool,
 ) -> None:
     """Pre-approve payments to one payee, so that this node signs them without asking you.
 
@@ -76,17 +98,38 @@ def grant_make(
     \b
     Examples:
       assent grant make --to ADDRESS --sum 0.01btc --payments 12 --until 2027-01-31
+      assent grant make --to OFFER --sum 10USD --for 2d
     """
+    if (until is None) == (life is None):
+        raise UsageError("give either --until DATE or --for DURATION, such as --for 2d")
     datadir = call.locate()
+    script = read_grant_payee(payee, Network(datadir.network), "--to", wall_ms())
+    if payments is None and not offer_of(script):  # fees do not count, so only their number bounds them
+        raise UsageError("--payments is missing; only a grant to an offer can do without it")
+    wallet_id = wallet_for_grant(datadir, wallet, script)
+    end_ms = (
+        until_ms(until or "", "--until") if life is None else wall_ms() + 1000 * duration_s(life, "--for")
+    )
+    sum_sats, price = converted_sats(total, "--sum", call.locate("client"))
+    to = f"offer:{offer_of(script).hex()}, fees included" if offer_of(script) else payee
+    count = f", in up to {payments:_} payments" if payments else ""
+    call.output.talk(f"grant {sats(sum_sats)} to {to}{count}, until {until or last_day(end_ms)}")
+    if offer_of(script):
+        _describe_offer(call, payee, script)
+    if price is not None:
+        call.output.talk(
+            f"  {total} at 1 BTC = {price.per_btc} {price.currency}; later prices change nothing"
+        )
+        if not yes and not confirmed_by_user(f"Grant {sats(sum_sats)}? Type yes"):
+            raise Refused("not confirmed; nothing was granted", code="not-confirmed")
     body = draft_grant(
-        wallet_for_grant(datadir, wallet),
-        payee_of(payee, datadir.network, "--to"),
-        sum_sats=amount_sats(total, "--sum"),
-        until_ms=until_ms(until, "--until"),
-        payments=payments,
+        wallet_id,
+        script,
+        sum_sats=sum_sats,
+        until_ms=end_ms,
+        payments=payments or ANY_COUNT,
         must_sign=must_sign,
     )
-    call.output.talk(f"grant {sats(body.sum_sats)} to {payee}, in up to {payments:_} payments, until {until}")
     made = make_grant(datadir, body, partial(unlock_node, call))
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk(
@@ -96,7 +139,20 @@ def grant_make(
     outlook = _outlooks(call, [made]).get(made.id)
     if outlook is not None:
         _explain(call.output, outlook)
+    if price is not None:
+        call.output.talk(f"  on another computer, write --sum {sum_sats}sat")
     call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
+
+
+def _describe_offer(call: Call, typed: str, script: bytes) -> None:
+    if is_offer(typed):
+        offer = read_offer(typed, None)
+        for name, claim in (("issuer", offer.issuer), ("words", offer.words)):
+            if claim:
+                call.output.talk(f"  its {name} (unverified): “{shown(claim)}”")
+    for other in list_grants(call.locate()):
+        if other.script == script.hex() and not other.expired:
+            call.output.talk(f"  this ADDS to what is left of grant {other.id[:16]}", Level.WARNING)
 
 
 @grant.command("list")
@@ -121,6 +177,7 @@ def grant_revoke(call: Call, *, grant_id: str) -> None:
     ID comes from `assent grant list`. Its first 8 hex digits are enough.
     """
     full_id = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
+    call.output.talk("payments that the policy approves without a grant remain possible")
     call.output.give({"id": full_id, "ended": True}, f"ended: {full_id}")
 
 
@@ -149,19 +206,17 @@ def _rows(output: Output, entry: GrantShown) -> list[str]:
     title = f"{entry.id[:16]}  {entry.wallet}: to {entry.to or entry.script} until {last_day(entry.until_ms)}{signer}"
     if entry.expired:
         title = output.styled(f"{title} (over)", Level.WARNING)
-    here = entry.here
+    here, has_count = entry.here, entry.payments != ANY_COUNT
     if here is None:
-        return [
-            title,
-            output.amounts(f"  {sats(entry.sum_sats)} in {entry.payments} payments granted in all"),
-        ]
+        count = f" in {entry.payments} payments" if has_count else ""
+        return [title, output.amounts(f"  {sats(entry.sum_sats)}{count} granted in all")]
     part = "" if here.sum_sats == entry.sum_sats else " (this node's part)"
     amounts = output.amounts(f"{sats(here.left_sats)} of {sats(here.sum_sats)}")
     payments = f"{here.left_payments:_} of {here.payments:_} payments"
     return [
         title,
         f"  {_bar(here.left_sats, here.sum_sats)} {amounts} left{part}",
-        f"  {_bar(here.left_payments, here.payments)} {payments} left{part}",
+        *([f"  {_bar(here.left_payments, here.payments)} {payments} left{part}"] if has_count else []),
     ]
 
 

@@ -54,7 +54,7 @@ def intent() -> None:
     "payees",
     multiple=True,
     metavar="ADDRESS",
-    help="Instead of PAYEE: an address, a name or node:KEY (repeat for each payment).",
+    help="Instead of PAYEE: an address, a name, an offer or node:KEY (repeat for each payment).",
 )
 @click.option(
     "--amount",

@@ -67,7 +67,14 @@ def channel_payment_of(spend: Spend) -> InvoiceOrdered | None:
         return None
     invoice = ordered.invoice
     return InvoiceOrdered(
-        invoice.amount_msat, ordered.max_fee_msat, invoice.words, invoice.payment_hash.hex()
+        invoice.amount_msat,
+        ordered.max_fee_msat,
+        invoice.words,
+        invoice.payment_hash.hex(),
+        invoice.offer_id.hex(),
+        invoice.payee.hex() if invoice.is_blinded else "",
+        invoice.issuer,
+        invoice.is_blinded,
     )
 
 

@@ -27,13 +27,20 @@ class InvoicePaid(Struct, frozen=True):
     refund_height: int
 
 
-class InvoiceOrdered(Struct, frozen=True):
-    """A Lightning invoice to pay through channels, with the most that routing may cost. `words` are the payee's."""
+class InvoiceOrdered(Struct, frozen=True, omit_defaults=True):
+    """A Lightning invoice to pay through channels, with the most that routing may cost.
+
+    `offer_id` and the `signer` of a blinded invoice are proven. `words` and `issuer` are only the payee's claims.
+    """
 
     amount_msat: int
     max_fee_msat: int
     words: str
     payment_hash: str
+    offer_id: str = ""
+    signer: str = ""
+    issuer: str = ""
+    is_blinded: bool = False
 
 
 class Payment(Struct, frozen=True, omit_defaults=True):

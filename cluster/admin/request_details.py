@@ -77,7 +77,9 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
     chain = ticket.judgement.chain if profile.reads_balance else None
     return {
         "balance": chain and BalanceUsed(chain.balance_sats, chain.is_lower_bound, chain.from_oracles),
-        "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
+        "payments": named_payments(
+            subject, lambda payee: payee in facts.paid_by_channel or book.paid_before(payee, subject.spend_id)
+        ),
         "asked_because": asked_because(profile, facts) if asks else [],
         **_waits(ticket.judgement, judge.budget_time(now), now.wall_ms),
     }

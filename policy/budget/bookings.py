@@ -7,7 +7,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from taproot import OutPoint
+from taproot import OutPoint, offer_of
 
 EVER_MS = -(2**63)
 """A window start time earlier than any spend, so that the window covers all of history."""
@@ -109,7 +109,8 @@ class Scope(Struct, frozen=True):
             case Party.RECIPIENT:
                 return booking.paid_sats.get(self._script, 0)
             case Party.GRANT:
-                return booking.leaving_sats - booking.fee_sats
+                payee = booking.payments[0][0] if booking.payments else b""
+                return grant_cost(payee, booking.leaving_sats - booking.fee_sats, booking.fee_sats)
             case _:
                 return booking.leaving_sats
 
@@ -128,6 +129,11 @@ class Scope(Struct, frozen=True):
 
 WALLET = Scope(Party.WALLET)
 """The scope of all spends."""
+
+
+def grant_cost(payee: bytes, sats: int, fee_sats: int) -> int:
+    """Return what a payment uses of a grant. An offer's issuer sets its paths' fees itself, so there they count."""
+    return sats + fee_sats if offer_of(payee) else sats
 
 
 class Usage(Struct, frozen=True):

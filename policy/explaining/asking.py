@@ -13,12 +13,13 @@ from policy.judging import velocity
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.facts import Facts
-from policy.judging.granting import left_of
+from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
+from taproot import offer_of
 
 __all__ = ["Cause", "asked_because", "asks_of", "roles_beyond_budget"]
 
@@ -29,7 +30,8 @@ It may have `limit_sats`, `window_ms`, and `more_ms`, the time until some of a u
 that the node has no fresh view of the chain.
 
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
-clock. Both have the `grant`'s name, `left_sats` and `left_payments`.
+clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
+paid offer are used up or over.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -44,7 +46,9 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
     """Return what keeps a spend out of the nearest tier that would ask for less, or for nothing."""
     if granted := _granted(profile, facts):
         return [granted]
-    causes: list[Cause] = []
+    offers = {payee for payee, _ in facts.spend.paid if offer_of(payee)}
+    is_used = any(grant.script in offers for grant in facts.grants) and covering(profile, facts).grant is None
+    causes: list[Cause] = [{"why": "grant-used"}] if is_used else []
     for layer, tier in _matching(profile, facts):
         if (ask := tier.then.ask) is not None:
             causes += _nearest_miss(layer, tier, facts) + _own_causes(layer, tier, facts)

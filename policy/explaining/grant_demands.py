@@ -9,7 +9,7 @@ from msgspec import Struct
 from policy.profile.profile import Profile, Tier
 from policy.profile.values import INVOICES, Destinations
 from policy.profile.wording import duration, sats
-from taproot import node_of
+from taproot import is_lightning_payee
 
 __all__ = ["GrantDemand", "grant_demands"]
 
@@ -76,7 +76,7 @@ def _of_layer(layer: Profile, payee: bytes, most_sats: int) -> Iterator[GrantDem
 
 
 def _may_pay(tier: Tier, payee: bytes) -> bool:
-    names = {payee, INVOICES} if node_of(payee) else {payee}
+    names = {payee, INVOICES} if is_lightning_payee(payee) else {payee}
     lists = (c.value for c in tier.clauses if c.key == "pays_only" and isinstance(c.value, Destinations))
     return all(listed.anyone or names & listed.scripts for listed in lists)
 

@@ -25,7 +25,12 @@ from policy.profile.values import INVOICES, Destinations
 from policy.profile.windows import Zone
 from policy.profile.wording import duration, sats
 from policy.quorum import Conditions
-from taproot.spend import node_of
+from taproot.spend import node_of, offer_of
+
+OFFER_PROVES = (
+    "Each member proves that an invoice belongs to the named offer, but not who made the offer or what is bought: "
+    "its issuer and description are only claims."
+)
 
 if TYPE_CHECKING:
     from policy.profile.oracles import OracleRule
@@ -84,13 +89,18 @@ def _about(profile: Profile) -> list[Sentence]:
         ]
     for name, destinations in sorted(profile.lists.items()):
         nodes = sum(bool(node_of(script)) for script in destinations.scripts)
-        count = len(destinations.scripts) - nodes - (INVOICES in destinations.scripts)
+        offers = sum(bool(offer_of(script)) for script in destinations.scripts)
+        count = len(destinations.scripts) - nodes - offers - (INVOICES in destinations.scripts)
         own = " and this wallet" if destinations.own else ""
         entries = "1 address" if count == 1 else f"{count:_} addresses"
         entries += f" and {counted(nodes, 'Lightning node')}" if nodes else ""
+        entries += f" and {counted(offers, 'offer')}" if offers else ""
         entries += " and every Lightning invoice" if INVOICES in destinations.scripts else ""
         entries = "the payees of a file that is not available" if destinations.missing else entries
         sentences.append(Sentence("About", 0, f"The list `{name}` holds {entries}{own}."))
+    rules = (clause.value for tier in profile.tiers for clause in tier.clauses)
+    if any(isinstance(to, Destinations) and any(map(offer_of, to.scripts)) for to in rules):
+        sentences.append(Sentence("About", 0, OFFER_PROVES))
     return sentences
 
 

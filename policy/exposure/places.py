@@ -11,7 +11,7 @@ from policy.profile.made_up_swaps import made_up_lockup
 from policy.profile.profile import Clause, Profile
 from policy.profile.values import INVOICES, Destinations
 from taproot import SpendOutput, WalletPath
-from taproot.spend import node_of
+from taproot.spend import node_of, offer_of
 
 MAX_PLACES = 24
 """The maximum number of destination classes examined. The survey reports when there are more."""
@@ -34,7 +34,7 @@ class Place:
     it.
 
     `scripts` is its size (None if unlimited). `own` marks the wallet itself, and `listed` a group that a policy
-    names. With `by_channel`, it is a Lightning node that is paid through channels.
+    names. With `by_channel`, it is a Lightning node or an offer that is paid through channels.
     """
 
     name: str
@@ -120,6 +120,7 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
         signature = (
             script == INVOICES,
             bool(node_of(script)),
+            bool(offer_of(script)),
             kind if by_kind else kind in {"nulldata", "nonstandard"},
             *(script in d.scripts for _, d in sets),
         )
@@ -152,11 +153,13 @@ def _named(
         if scripts == [INVOICES]:
             places.append(Place("any invoice", SOME_NODE, None, listed=True))
             continue
-        node = node_of(scripts[0])
+        node, offer = node_of(scripts[0]), offer_of(scripts[0])
         base = "+".join(names) or (f"node:{node.hex()[:12]}" if node else f"script {scripts[0].hex()[:12]}")
+        if offer:
+            base = f"offers in {base}" if names else f"offer:{offer.hex()[:12]}"
         times[base] = times.get(base, 0) + 1
         name = base if times[base] == 1 else f"{base} ({times[base]})"
-        places.append(Place(name, scripts[0], len(scripts), listed=True))
+        places.append(Place(name, scripts[0], len(scripts), listed=True, by_channel=bool(offer)))
     return sorted(places, key=lambda place: place.name)
 
 

@@ -17,7 +17,7 @@ from policy.exposure.relaxing import unchecked
 from policy.judging.facts import WalletFacts
 from policy.profile.profile import Profile
 from policy.profile.windows import Velocity, Window
-from taproot.spend import MAX_MONEY_SATS, node_of
+from taproot.spend import MAX_MONEY_SATS, is_lightning_payee
 
 __all__ = ["Requester", "TokenLoss", "TokenSurvey", "survey_token"]
 
@@ -64,7 +64,9 @@ def survey_token(
     roles, every = tuple(profiles), tuple(profiles.values())
     members = [Member.of(role, profile) for role, profile in profiles.items()]
     wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
-    places = [place for place in places_of(every)[0] if place.by_channel or not node_of(place.script)]
+    places = [
+        place for place in places_of(every)[0] if place.by_channel or not is_lightning_payee(place.script)
+    ]
     thefts = [Thefts(members, wallet, places, nows) for nows in _by_client(every, now_ms, requester)]
     losses = tuple(_worst(thefts, window) for window in _windows(every))
     return TokenSurvey(losses, unchecked(every))

@@ -12,22 +12,22 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from policy.budget.book import Book
-from policy.budget.bookings import EVER_MS, Scope, Usage
+from policy.budget.bookings import EVER_MS, Scope, Usage, grant_cost
 from policy.judging import tags
 from policy.judging.facts import Facts, WalletFacts
-from policy.judging.grants import Grant
+from policy.judging.grants import ANY_COUNT, Grant
 from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part, payments_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
 from policy.quorum import NO_DEMANDS, Conditions
-from taproot import Spend, node_of
+from taproot import Spend, is_lightning_payee, node_of
 
 _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 _NONE = Usage()
 
 LEAST_FEES_SATS = 1_000
-"""What routing may cost under even the smallest grant. Open payments count with their whole caps."""
+"""What routing may cost under even the smallest grant to a node. Open payments count with their whole caps."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +92,7 @@ def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> 
 
 def is_weighted(grant: Grant, profile: Profile, wallet: WalletFacts) -> bool:
     """Return True if payments through channels may use the whole grant, each counted by the size of its quorum."""
-    is_for_channels = bool(wallet.w and node_of(grant.script)) and not grant.must_sign
+    is_for_channels = bool(wallet.w and is_lightning_payee(grant.script)) and not grant.must_sign
     return is_for_channels and as_counted(profile, wallet, grant.made_at_ms) is wallet
 
 
@@ -135,7 +135,7 @@ def until(at_ms: int) -> str:
 def has_ordinary_fee(spend: Spend) -> bool:
     """Return True if the fee is at most the amount sent, and within the defaults of `limits.fee`.
 
-    Fees do not use up a grant. So where the owner could be asked, a grant replaces them only for such a fee.
+    Fees use up only an offer's grant. So where the owner could be asked, a grant replaces them only for such a fee.
     """
     if (payment := spend.channel_payment) is not None:
         from policy.profile.channels import PaymentLimits  # imported late: most wallets have no channels
@@ -185,15 +185,16 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
     share, sent = left.share, facts.spend.sent_sats
     faults = []
     if used.sum_sats > share.sum_sats:
+        fee = f" and up to {sats(fee_sats)} for routing" if (fee_sats := _cost(grant, facts) - sent) else ""
         text = (
-            f"{named}: the spend pays {sats(sent)}, but only {sats(left.sum_sats)} is left "
+            f"{named}: the spend pays {sats(sent)}{fee}, but only {sats(left.sum_sats)} is left "
             f"of {share.of(sats(share.sum_sats))}"
         )
         faults.append((tags.GRANT_SUM, text))
     if used.count > share.payments:
         what = "are used up" if share.payments else "round down to none"
         faults.append((tags.GRANT_COUNT, f"{named}: {share.of(f'{share.payments:_} payments')}, {what}"))
-    if facts.spend.channel_payment is not None:
+    if facts.spend.channel_payment is not None and node_of(grant.script):
         # Each tiny invoice may have a fee many times its amount, so the limit on one fee does not bound their sum.
         most_sats = _routing_part(grant, profile, facts.wallet)
         spent_sats = facts.book.payments_usage(EVER_MS, Scope.grant(grant.id)).fees_sats
@@ -204,6 +205,10 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
             )
             faults.append((tags.GRANT_SUM, text))
     return faults
+
+
+def _cost(grant: Grant, facts: Facts) -> int:
+    return grant_cost(grant.script, facts.spend.sent_sats, facts.spend.fee_sats)
 
 
 def _routing_part(grant: Grant, profile: Profile, wallet: WalletFacts) -> int:
@@ -217,7 +222,7 @@ def _before_and_after(grant: Grant, profile: Profile, book: Book, facts: Facts) 
     assert facts.clock is not None  # checked by _faults
     wallet, scope = facts.wallet, Scope.grant(grant.id)
     if facts.spend.channel_payment is not None and is_weighted(grant, profile, wallet):
-        after = weighted_left(grant, profile, wallet, book, by_all=Usage(facts.spend.sent_sats, 1))
+        after = weighted_left(grant, profile, wallet, book, by_all=Usage(_cost(grant, facts), 1))
         return weighted_left(grant, profile, wallet, book), after.used
     left = GrantLeft(share_of(grant, profile, wallet), book.usage(EVER_MS, scope))
     return left, book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, scope)
@@ -228,5 +233,5 @@ def _text(grant: Grant, profile: Profile, facts: Facts) -> str:
     left, used = _before_and_after(grant, profile, facts.book, facts)
     share = left.share
     sums = f"{sats(used.sum_sats)} of {share.of(sats(share.sum_sats))}"
-    counts = f"{used.count:_} of {share.payments:_} payments"
-    return f"grant {grant.name} covers it, using {sums} and {counts}; valid until {until(grant.until_ms)}"
+    counts = "" if grant.payments == ANY_COUNT else f" and {used.count:_} of {share.payments:_} payments"
+    return f"grant {grant.name} covers it, using {sums}{counts}; valid until {until(grant.until_ms)}"

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+ANY_COUNT = 2**31 - 1
+"""The `payments` of a grant that limits only the sum."""
+
 
 @dataclass(frozen=True, slots=True)
 class Grant:

@@ -24,6 +24,7 @@ from policy.profile.profile import Profile
 from policy.profile.spend_words import describe
 from policy.quorum import NO_DEMANDS, Conditions
 from policy.verdict import Judgement, Outcome, Reason, strictest
+from taproot import Spend
 
 
 def judge(profile: Profile, facts: Facts) -> Judgement:
@@ -31,7 +32,16 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
     An approval satisfies only a tier's `ask`. All other rules still apply to an approved spend.
     """
+    if _pays_offer(facts.spend):
+        from policy.judging.offers import with_signer  # imported late: most wallets have no channels
+
+        return with_signer(profile, facts, _judged)
     return with_refund(with_rescue(profile, facts, _judged), profile, facts, _judged)
+
+
+def _pays_offer(spend: object) -> bool:
+    payment = spend.channel_payment if isinstance(spend, Spend) else None
+    return payment is not None and bool(payment.invoice.offer_id)
 
 
 def _judged(profile: Profile, facts: Facts) -> Judgement:
@@ -59,6 +69,10 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
     """Combine the results of a profile and of each of its bases, in that order."""
     layers = [judged[0], *map(_prefixed, judged[1:], _bases(profile))]
     decided = [result for layer in layers for result in layer.decided]
+    if _pays_offer(facts.spend) and not any(result.grant for result in decided):
+        from policy.judging.offers import held_to_grants
+
+        decided += held_to_grants(profile, facts)
     conditions, unsatisfiable = _conditions(decided, profile, facts)
     reasons = [*(reason for layer in layers for reason in layer.reasons), *unsatisfiable]
     reasons += [reason for result in decided for reason in result.reasons]
@@ -73,7 +87,7 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
                 facts.clock.now_ms, next((result.grant for result in decided if result.grant), b"")
             )
             # Each file with an allowance must have asked, or an extension could free the allowance of its base.
-            if {layer.asked for layer in layers} - {None} == {True}:
+            if {layer.asked for layer in layers} - {None} == {True} and not booking.grant:
                 booking = replace(booking, asked=True)
         question = describe(facts.spend) if asks else ()
     except Exception as error:

@@ -9,7 +9,7 @@ from policy.profile.read_values import read_destinations, read_unit, read_words
 from policy.profile.units import COUNT, DURATION
 from policy.profile.values import MEMO, Destinations, Words, carries_only_data
 from policy.profile.wording import duration, place, remaining, shown
-from taproot import SpendOutput
+from taproot import NODE, SpendOutput
 
 _SPEND, _WALLET = "the transaction", "the transaction and this node's own derivation of the wallet's scripts"
 SCRIPT_TYPES = (
@@ -31,6 +31,15 @@ def _and_more(outputs: list[SpendOutput]) -> str:
     return place(outputs[0]) + (f" (and {len(outputs) - 1} more)" if len(outputs) > 1 else "")
 
 
+def _by_signer(wanted: Destinations, facts: Facts) -> Said | None:
+    """Return "undecidable" for an offer whose signer is named, so that the rule restricts it and never approves."""
+    payment = facts.spend.channel_payment
+    if payment is None or NODE + payment.invoice.payee not in wanted.scripts:
+        return None
+    text = f"it pays an offer whose invoice is signed by node:{payment.invoice.payee.hex()}"
+    return Said(facts.is_signer_payee or None, text)
+
+
 def _pays_only(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
     listed = ", ".join(wanted.words)
     others = facts.spend.outputs_to_others
@@ -39,7 +48,7 @@ def _pays_only(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
         return Said(fits, f"it pays nobody, and `own` is {'' if fits else 'not '}in: {listed}")
     unlisted = [output for output in others if not wanted.holds(output)]
     if unlisted:
-        return Said(False, f"{_and_more(unlisted)} is not in: {listed}")
+        return _by_signer(wanted, facts) or Said(False, f"{_and_more(unlisted)} is not in: {listed}")
     return Said(True, f"it pays only {listed}")
 
 
@@ -57,7 +66,7 @@ def _pays_any(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
         None,
     )
     if hit is None:
-        return Said(False, f"it pays none of: {', '.join(wanted.words)}")
+        return _by_signer(wanted, facts) or Said(False, f"it pays none of: {', '.join(wanted.words)}")
     return Said(True, f"it pays {place(hit)}")
 
 

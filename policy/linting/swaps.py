@@ -10,7 +10,7 @@ from policy.linting.remarks import Known, Remark
 from policy.profile.profile import Profile
 from policy.profile.swap_limits import BLOCK_MS
 from policy.profile.values import Destinations, is_lightning
-from taproot.spend import Network, node_of
+from taproot.spend import Network, node_of, offer_of
 
 _USUAL_BLOCKS = 1_008
 
@@ -25,7 +25,10 @@ def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
         if isinstance(clause.value, Destinations) and not (tier.then.refuse or tier.then.freeze)
     ]
     for line, path, payees in paid:
-        if root.swaps is None and not profile.channel_rules and any(map(is_lightning, payees)):
+        if not profile.channel_rules and any(map(offer_of, payees)):
+            text = "names an offer, which only a wallet with channels can pay"
+            yield Remark.warning(line, path, text, "name it in the channel wallet's policy")
+        elif root.swaps is None and not profile.channel_rules and any(map(is_lightning, payees)):
             yield Remark.warning(
                 line,
                 path,

@@ -13,6 +13,7 @@ from taproot.spend import (
     SpendOutput,
     Swap,
     node_of,
+    offer_of,
     spend_of_payment,
 )
 
@@ -35,9 +36,20 @@ def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, he
 def made_up_payment(
     network: Network, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0
 ) -> Spend:
-    """Build a fake payment through channels, to `payee` if that is a node. `how.fee_sats` is its fee cap."""
+    """Build a fake payment through channels, to `payee` if it is a node or offer. `how.fee_sats` is its fee cap."""
     hashed, expires_s = tagged_hash("assent/policy/invoice", b"channel"), 0 if how.expired else _NEVER_S
     node = node_of(payee) or node_of(SOME_NODE)
-    invoice = Invoice("", network, node, amount_sats, hashed, _NEVER_S, expires_s, "", 1_000 * amount_sats)
+    invoice = Invoice(
+        "",
+        network,
+        node,
+        amount_sats,
+        hashed,
+        _NEVER_S,
+        expires_s,
+        "",
+        1_000 * amount_sats,
+        offer_id=offer_of(payee),
+    )
     last_block = height + -(-how.timeout_ms // BLOCK_MS)
     return spend_of_payment(ChannelPayment(invoice, 1_000 * how.fee_sats, last_block, 0))

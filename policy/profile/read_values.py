@@ -33,7 +33,7 @@ from policy.profile.values import (
 )
 from policy.profile.windows import Zone
 from policy.profile.wording import shown
-from taproot import Network, OutPoint, WalletPath, address_in
+from taproot import Network, OutPoint, WalletPath, address_in, offer_of
 
 AddressToScript = Callable[[str, Network], bytes]
 """A function that decodes an address of the given network to its script, or raises ValueError."""
@@ -264,9 +264,12 @@ def read_destination(item: Node, context: Context) -> Destinations:
         return Destinations(frozenset({bytes.fromhex(raw[1])}), words=(shown(word, 60),))
     try:
         script = context.readers.address(word, network)
-        return Destinations(frozenset({script}), words=(shown(address_in(word)),))
+        name = f"offer:{offer.hex()}" if (offer := offer_of(script)) else shown(address_in(word))
+        return Destinations(frozenset({script}), words=(name,))
     except ValueError as error:
-        if word.startswith("node:"):
+        if problem := unsigned_payee(word):
+            raise ProfileError(item.line, item.path, problem) from None
+        if word.lower().startswith(("node:", "offer:", "lno1")):
             raise ProfileError(item.line, item.path, f"`{shown(word)}`: {error}") from None
         near = f"; known lists: {', '.join(sorted(lists))}" if lists else ""
         raise ProfileError(
@@ -274,6 +277,16 @@ def read_destination(item: Node, context: Context) -> Destinations:
             item.path,
             f"`{shown(word)}` is neither an address of {network.value} nor a known list; {hint}{near}",
         ) from None
+
+
+def unsigned_payee(text: str) -> str:
+    """Return why no policy can name `text` if it is a Lightning address or an LNURL, and otherwise ""."""
+    if not re.fullmatch(r"(?i)(lightning:)?([^@\s:]+@|lnurl1|lnurlp:)\S+", text.strip()):
+        return ""
+    return (
+        f"`{shown(text, 40)}` is a Lightning address or an LNURL, and members cannot prove which invoices are its "
+        "own, so ask the payee for an offer (lno1…)"
+    )
 
 
 def _payees(item: Node, file: str, digest: str | None, context: Context) -> Destinations:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from policy.profile.lock_words import UNKNOWN, Present, blocks_ahead, height_line
 from policy.profile.wording import fee_words, msats, place, remaining, sats, shown
 from taproot import Locks, Network, Spend
-from taproot.spend import Swap, Unproven
+from taproot.spend import Invoice, Swap, Unproven
 
 HIGH_RATE, LOW_RATE = 500_000, 100
 """The fee rates in msat/vB above which a fee is unusually high, and below which it is not relayed."""
@@ -46,6 +46,7 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = U
         return (
             f"pay {msats(invoice.amount_msat)} to {place(spend.outputs[0])}",
             "  a Lightning invoice, paid through this wallet's channels",
+            *_payee_lines(invoice),
             *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
             f"routing fee: at most {msats(payment.max_fee_msat)}",
             f"leaves the wallet at most: {msats(invoice.amount_msat + payment.max_fee_msat)} ({spend.network.value})",
@@ -70,6 +71,16 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = U
         lines.append(f"by the recovery leaf {spend.leaf.name} (signed by {signers}), not the ordinary way")
     unusual = Unusual.of(spend, earlier, present)
     return (*lines, *unusual.notes(), *unusual.lines())
+
+
+def _payee_lines(invoice: Invoice) -> Iterator[str]:
+    if invoice.offer_id:
+        yield f"  proven: it belongs to this offer, and is signed by the offer's key {invoice.payee.hex()}"
+        yield "  not proven: who made the offer, or what is bought"
+    elif invoice.is_blinded:
+        yield "  its paths are blinded, so this key may be made for one invoice, and names nobody"
+    if invoice.issuer:
+        yield f"  its issuer (unverified): “{shown(invoice.issuer)}”"
 
 
 def total_lines(spend: Spend) -> list[str]:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from policy.profile.payee_lists import missing_list
 from policy.profile.windows import Velocity
 from taproot import OutPoint, SpendInput, SpendOutput, WalletPath
-from taproot.spend import NODE, node_of
+from taproot.spend import NODE, is_lightning_payee, node_of, offer_of
 
 Plain = None | int | str | bytes | tuple["Plain", ...]
 
@@ -59,7 +59,7 @@ class Destinations:
         """Return True if `output` pays one of these destinations."""
         if output.path is not None and self.own:
             return True
-        if output.swap is not None or node_of(output.script_pubkey):
+        if output.swap is not None or is_lightning_payee(output.script_pubkey):
             return self.anyone or output.payee in self.scripts or INVOICES in self.scripts
         if output.script_pubkey in self.scripts or self.is_memo(output):
             return True
@@ -92,7 +92,9 @@ class Destinations:
         if self.anyone or other.anyone or self.grows or other.grows or (self.own and other.own):
             return False
         return self.scripts.isdisjoint(other.scripts) and not any(
-            INVOICES in first.scripts and any(map(node_of, second.scripts))
+            (INVOICES in first.scripts and any(map(is_lightning_payee, second.scripts)))
+            # Any node may turn out to sign an offer's invoices.
+            or (any(map(offer_of, first.scripts)) and any(map(node_of, second.scripts)))
             for first, second in ((self, other), (other, self))
         )
 
@@ -104,8 +106,8 @@ class Destinations:
 
 
 def is_lightning(payee: bytes) -> bool:
-    """Return True if `payee` is a Lightning node or the placeholder for all invoices."""
-    return payee == INVOICES or bool(node_of(payee))
+    """Return True if `payee` is a Lightning node, an offer or the placeholder for all invoices."""
+    return payee == INVOICES or is_lightning_payee(payee)
 
 
 def carries_only_data(output: SpendOutput) -> bool:

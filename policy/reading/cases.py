@@ -47,7 +47,7 @@ from policy.profile.values import INVOICES, MEMO, CoinSet
 from policy.profile.wording import shown
 from policy.reading.swaps import read_case_swap
 from policy.verdict import Outcome
-from taproot import node_of
+from taproot import is_lightning_payee, offer_of
 
 T = TypeVar("T")
 
@@ -139,9 +139,15 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
 def _by_channel(fields: Fields, pays: tuple[CasePayment, ...]) -> bool:
     node = fields.get("by_channel")
     if node is None or not read_bool(node):
+        if any(offer_of(paid.script) for paid in pays):
+            raise ProfileError(
+                fields.node.line, fields.node.path, "pays an offer, so it needs `by_channel: true`"
+            )
         return False
-    if len(pays) != 1 or not (node_of(pays[0].script) or _STRANGER.fullmatch(pays[0].word)):
-        raise ProfileError(node.line, node.path, "needs one payment, to `stranger` or to a Lightning node")
+    if len(pays) != 1 or not (is_lightning_payee(pays[0].script) or _STRANGER.fullmatch(pays[0].word)):
+        raise ProfileError(
+            node.line, node.path, "needs one payment, to `stranger`, a Lightning node or an offer"
+        )
     return True
 
 

@@ -33,7 +33,7 @@ from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.quorum import Seat
 from policy.verdict import Judgement, Outcome, Reason
 from taproot import LeafFacts, OutPoint, Spend, SpendInput, SpendOutput, WalletPath, script_type
-from taproot.spend import node_of
+from taproot.spend import is_lightning_payee, node_of
 
 _RATE = 2_000
 """The default fee rate of a case in msat/vB, unless the profile requires more."""
@@ -259,7 +259,7 @@ def _book(case: Case, spend: Spend) -> Book:
 
 def _paid(case: Case, spent: CaseSpent) -> Paid:
     [payment], client = spent.pays, spent.client or case.client.name
-    payee = payment.script if node_of(payment.script) else SOME_NODE
+    payee = payment.script if is_lightning_payee(payment.script) else SOME_NODE
     grant = _grant_id(spent.grant) if 0 < spent.grant <= len(case.grants) else b""
     amounts = payment.amount_sats, spent.fee_sats
     return Paid(case.at_ms - spent.ago_ms, payee, client, grant, True, *amounts, asked=spent.asked)
@@ -338,7 +338,10 @@ def _intent(case: Case, spend: Spend) -> Intent | None:
         described.device,
         spend.inputs[0].outpoint if spend.inputs else _coin(b"coin", 0),
         tuple(
-            (SOME_NODE if case.by_channel and not node_of(paid.script) else paid.script, paid.amount_sats)
+            (
+                SOME_NODE if case.by_channel and not is_lightning_payee(paid.script) else paid.script,
+                paid.amount_sats,
+            )
             for paid in pays
             if paid.script
         ),

@@ -11,11 +11,12 @@ from worlds.outside import user_input
 from worlds.pairings import raises_code
 
 from assent._client.payees import Payee, read_payees
-from assent._client.values import intended_payment, payee_of
+from assent._client.values import intended_payment
 from assent._device.policies.allow_payee import parse_payee
 from cluster.errors import UsageError
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.inputs.policy_payees import read_grant_payee
 from taproot import Network, address_to_script
 
 NET = Network.REGTEST
@@ -76,7 +77,7 @@ def test_row_08_a_required_parameter_is_named(front_end):
     for attempt in (
         lambda: read(line(2)),
         lambda: front_end(line(2), "0.0012btc"),
-        lambda: payee_of(line(2), "regtest", "--to"),
+        lambda: read_grant_payee(line(2), Network.REGTEST, "--to", 0),
         lambda: parse_payee(line(2), "regtest", "friends", ""),
     ):
         with raises_code(UsageError, "invalid-payment-link") as raised:

@@ -26,7 +26,7 @@ from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
-from taproot import Network
+from taproot import Network, offer_of
 from taproot.invoices import payee_text
 from taproot.uri import is_link
 
@@ -168,7 +168,7 @@ class PayeeAllowed(Struct, frozen=True, omit_defaults=True):
 
 
 def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
-    """Parse an address, a `node:KEY` or a descriptor. Raise UsageError if it is not valid on this network."""
+    """Parse an address, a `node:KEY`, an offer or a descriptor. Raise UsageError if it is not valid on this network."""
     try:
         if is_descriptor(typed):
             scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
@@ -176,7 +176,7 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
         else:
             scripts = (read_policy_payee(typed, Network(network), "the payee").script,)
             address = str(payee_text(scripts[0], Network(network)))
-            text = address if is_link(typed) else typed.strip()
+            text = address if is_link(typed) or offer_of(scripts[0]) else typed.strip()
     except ValueError as error:
         raise UsageError(
             f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"

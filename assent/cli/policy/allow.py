@@ -51,7 +51,7 @@ def policy_allow(
 ) -> None:
     """Add a payee to the nodes' policies.
 
-    ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet.
+    ADDRESS is a Bitcoin address, an offer, node:KEY for a Lightning node, or the descriptor of the payee's wallet.
 
     If the policy has `change.payees`, as a company's does, run the command once, on a node or an approver's device.
     It proposes the payee to all nodes, and the others consent with `assent approve`.

@@ -15,7 +15,7 @@ from policy.profile.profile import Profile
 from policy.profile.wording import shown
 from policy.trying.simulate import Event, event_of
 from policy.verdict import Outcome
-from taproot import read_payee
+from taproot import offer_of, read_payee
 
 __all__ = ["read_history"]
 
@@ -72,12 +72,14 @@ def read_history(file: Path, draft: Profile) -> tuple[Event, ...]:
 
 def _event(past: _Past, number: int, wallet: CaseWallet, draft: Profile, file: Path) -> Event:
     outcome = Outcome[past.said.upper()]
+    pays = tuple(_payment(paid, f"{file}: $.events[{number}].pay", draft) for paid in past.pay)
     case = Case(
         name=shown(past.id, 64) or f"event {number + 1}",
         line=0,
         expect=outcome,
         tags=(),
-        pays=tuple(_payment(paid, f"{file}: $.events[{number}].pay", draft) for paid in past.pay),
+        pays=pays,
+        by_channel=len(pays) == 1 and bool(offer_of(pays[0].script)),
         at_ms=past.at_ms,
         wallet=wallet,
         client=CaseClient(past.client),

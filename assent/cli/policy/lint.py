@@ -318,10 +318,15 @@ def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
 
 
 def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
+    from policy.explaining.prose import OFFER_PROVES
+    from taproot import offer_of
+
     lines = [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
     for place in dict.fromkeys(band.place for band in survey.bands):
         lines += ["", f"Pay {place.name}" if not place.own else "Move coins within the wallet"]
         lines += _band_lines(survey, [band for band in survey.bands if band.place == place])
+    if any(offer_of(band.place.script) for band in survey.bands):
+        lines += ["", *wrapped(OFFER_PROVES, "", "")]
     lines += ["", f"After losing any {len(survey.roles) - survey.t}, in one payment, with every approval:"]
     for remaining in survey.kept:
         limits = [

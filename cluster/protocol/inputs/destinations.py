@@ -8,9 +8,10 @@ from dataclasses import dataclass
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
+from policy.profile.read_values import unsigned_payee
 from policy.profile.wording import shown
 from taproot import Invoice, Network, address_to_script, read_payee
-from taproot.invoices import NotProven, is_lightning, read_invoice
+from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice
 from taproot.uri import PaymentLink, is_link, read_link
 
 __all__ = [
@@ -26,7 +27,9 @@ __all__ = [
 
 _SILENT_PAYMENT = re.compile(r"(sp|tsp|sprt)1[0-9a-z]{50,}", re.IGNORECASE)
 _LIGHTNING_ADDRESS = re.compile(r"[^@\s]+@[^@\s.]+\.[^@\s]+")
-_LIKE_ADDRESS = re.compile(r"(bitcoin:|node:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE | re.DOTALL)
+_LIKE_ADDRESS = re.compile(
+    r"(bitcoin:|node:|offer:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE | re.DOTALL
+)
 _MAX_NAME_CHARS = 255
 _ASK = "ask the payee for an ordinary Bitcoin address or a Lightning invoice"
 _UNSUPPORTED_KEYS = {
@@ -103,8 +106,10 @@ def with_invoice(address: str, invoice: Invoice | None) -> str:
 
 
 def read_policy_payee(text: str, network: Network, where: str) -> Destination:
-    """Parse like `read_destination`, but also accept `node:KEY`, by which a policy names a Lightning node."""
-    if not text.startswith("node:"):
+    """Parse like `read_destination`, but also accept a policy's Lightning payees: `node:KEY`, an offer, `offer:ID`."""
+    if problem := unsigned_payee(text):
+        raise UsageError(f"{where}: {problem}", code="invalid-address")
+    if not (text.startswith(("node:", "offer:")) or is_offer(text)):
         return read_destination(text, network, where)
     try:
         return Destination(read_payee(text, network))

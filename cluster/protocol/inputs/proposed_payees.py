@@ -47,7 +47,7 @@ def is_descriptor(address: str) -> bool:
 
 
 def check_address(address: str, network: Network) -> None:
-    """Raise ValueError unless `address` is a descriptor, or an address or `node:KEY` in its one spelling."""
+    """Raise ValueError unless `address` is a descriptor, or an address, node or offer in its one spelling."""
     try:
         if is_descriptor(address):
             is_valid = bool(_DESCRIPTOR.fullmatch(address) and descriptor_scripts(address, 0, 0, network))

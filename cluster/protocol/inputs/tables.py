@@ -25,7 +25,9 @@ _COMMENT = re.compile(r"\s*#(?![0-9]+ *[,;\t|])")
 """Matches a comment line. A first cell such as `#101` is the row's number instead."""
 _TRAILING_COMMENT = re.compile(r"#[^&]*$")
 """Matches a comment after an address, but not a `#` in a link that has further parameters."""
-_ADDRESS_TEXT = r"bitcoin:\S|node:[0-9a-f]{8}|(?:bc|tb|bcrt)1[0-9a-z]{8}|[123mn][0-9a-z]{25,34}\b"
+_ADDRESS_TEXT = (
+    r"bitcoin:\S|(?:node|offer):[0-9a-f]{8}|(?:bc|tb|bcrt|lno)1[0-9a-z]{8}|[123mn][0-9a-z]{25,34}\b"
+)
 _ADDRESS = re.compile(rf"\b(?:{_ADDRESS_TEXT})", re.IGNORECASE)
 _ADDRESS_CELL = re.compile(rf"(?={_ADDRESS_TEXT})(?:[\w:]+|bitcoin:.*)(?:\s*#.*)?", re.IGNORECASE)
 _ADDRESS_HEADER = re.compile(

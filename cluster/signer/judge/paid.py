@@ -23,7 +23,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject
 from policy.budget.tally import MINUTE_MS, Paid, Tally, rolled_up
 from policy.judging.facts import Facts
-from taproot import node_of
+from taproot import is_lightning_payee
 
 MAX_ROWS = 2_000
 """The most rows in one record."""
@@ -178,9 +178,9 @@ class PaidByChannel:
         for payment_hash in lockups:
             if self.unfailed(payment_hash) is not None:
                 lockups[payment_hash] += (frozenset(),)
-        nodes = (output.payee for output in spend.outputs_to_others if node_of(output.payee))
+        payees = (output.payee for output in spend.outputs_to_others if is_lightning_payee(output.payee))
         paid = frozenset(
-            payee for payee in nodes if any(True for _ in self._find(paid_mark(wallet_id, payee)))
+            payee for payee in payees if any(True for _ in self._find(paid_mark(wallet_id, payee)))
         )
         booked = None if facts.intent is None else next(self._find(intent_mark(facts.intent.id)), None)
         used_by = booked.spend_id if isinstance(booked, PaymentBooked) else None

@@ -17,7 +17,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.orders import SIGNER_DOUBTED, Orders
 from cluster.signer.node.ticket import Ticket
 from lightning.values import Refusal
-from policy.budget.bookings import Usage
+from policy.budget.bookings import Usage, grant_cost
 from policy.judging import tags
 from policy.judging.granting import is_weighted, weighted_left
 from policy.judging.grants import Grant
@@ -107,7 +107,7 @@ class PaymentQuorums:
         if grant is None:
             return False
         is_short = group.w <= approvals < group.n
-        return not (is_short and self._fits(grant, Usage(), Usage(booked.sats, 1)))
+        return not (is_short and self._fits(grant, Usage(), _usage(booked, 1)))
 
     def may_do_without_some(self, booked: PaymentBooked, approvals: int) -> bool:
         """Return True if the host lacks a member that only the grant demands, and the grant can pay for that."""
@@ -115,7 +115,7 @@ class PaymentQuorums:
         if grant is None or not booked.is_by_all or self._judge.frozen(self._membership.wallet_id):
             return False
         is_short = group.w <= approvals < group.n
-        return is_short and self._fits(grant, Usage(-booked.sats, -1), Usage(booked.sats, 1))
+        return is_short and self._fits(grant, _usage(booked, -1), _usage(booked, 1))
 
     def _weighted_grant(self, booked: PaymentBooked) -> Grant | None:
         membership, judge = self._membership, self._judge
@@ -134,3 +134,7 @@ class PaymentQuorums:
             grant, profile, judge.wallet_facts(wallet), book, by_all=by_all, by_some=by_some
         ).used
         return used.sum_sats <= grant.sum_sats and used.count <= grant.payments
+
+
+def _usage(booked: PaymentBooked, count: int) -> Usage:
+    return Usage(count * grant_cost(booked.payee, booked.sats, booked.fee_sats), count)
