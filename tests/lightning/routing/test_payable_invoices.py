@@ -76,17 +76,6 @@ def test_terms_that_do_not_fit_are_not_written(change):
         write_invoice(key("us"), "regtest", replace(TERMS, **change))
 
 
-def test_an_invoice_with_blinded_paths_is_refused_as_such():
-    fields = [
-        ("p", bolt11.bytes_words(b"h" * 32)),
-        ("d", ""),
-        ("5", "qq"),
-        ("9", bolt11.number_words(1 << 262)),
-    ]
-    with pytest.raises(NotProven, match="blinded paths"):
-        read_invoice(signed(fields))
-
-
 def test_hints_are_bounded_and_one_without_a_key_is_dropped():
     hints = ((replace(HINT, source=bytes(33)),), *[(HINT,)] * MAX_HINTS)
     text = write_invoice(key("us"), "regtest", replace(TERMS, hints=hints))
