@@ -43,6 +43,13 @@ class Ends(NamedTuple):
     learned_s: int
 
 
+class Node(NamedTuple):
+    """The time of a node's newest announcement, and whether that offers to relay onion messages."""
+
+    timestamp: U32
+    relays: bool
+
+
 class Result(NamedTuple):
     """The edge from `source` has lately carried `msat`, or failed to."""
 
@@ -52,18 +59,21 @@ class Result(NamedTuple):
 
 
 class Graph:
-    """Edges by node and short channel id. `changed` collects the channels that the disk does not have as they are."""
+    """Edges by node and short channel id. `changed` has the channels and nodes that differ on the disk."""
 
     def __init__(self) -> None:
         self.channels: dict[int, Ends] = {}
         self.out_of: dict[bytes, dict[int, Edge]] = {}
         self.into: dict[bytes, dict[int, Edge]] = {}
+        self.nodes: dict[bytes, Node] = {}
         self.doubts: dict[int, Result] = {}
         self.successes: dict[int, Result] = {}
         self.unlisted: frozenset[int] = frozenset()
         """The channels that no peer lists any more. They have probably closed, and count as doubted."""
         self.loading: Loading | None = None
-        self.changed: set[int] = set()
+        self.awaits_nodes = False
+        """True during the first download of a connection, which also brings the announcements of nodes."""
+        self.changed: set[int | bytes] = set()
 
     def add_channel(self, scid: int, one: bytes, other: bytes, now_s: int = 0) -> bool:
         """Add a channel without edges. Return False if it is known, or the graph is full."""
@@ -78,6 +88,17 @@ class Graph:
         self.out_of.setdefault(edge.source, {})[edge.scid] = edge
         self.into.setdefault(edge.target, {})[edge.scid] = edge
         self.changed.add(edge.scid)
+
+    def has_node(self, node: bytes) -> bool:
+        """Return True if an edge starts or ends at the node. `nodes` has no others, which bounds it."""
+        return node in self.out_of or node in self.into
+
+    def node_at(self, first: bytes) -> bytes | None:
+        """Return the first node of a blinded path, which may be given as one end of a channel."""
+        if len(first) == 33:
+            return first
+        ends = self.channels.get(int.from_bytes(first[1:]))
+        return None if ends is None else ends.second if first[0] else ends.first
 
     def edge(self, source: bytes, scid: int) -> Edge | None:
         """Return the direction of a channel that starts at `source`, if it is known."""
@@ -96,7 +117,9 @@ class Graph:
                 del by_node[node][scid]
                 if not by_node[node]:
                     del by_node[node]
-        del self.channels[scid]
+        for node in self.channels.pop(scid)[:2]:
+            if not self.has_node(node) and self.nodes.pop(node, None):
+                self.changed.add(node)
         self.changed.add(scid)
 
     def doubt(self, edge: Edge, msat: int, now_s: int) -> None:

@@ -9,24 +9,33 @@ from dataclasses import dataclass, field
 from lightning.gossip.graph import Graph
 from lightning.gossip.loading import Loading
 from lightning.gossip.pulling import Pull
-from lightning.gossip.verifying import MAX_AHEAD_S, is_signed_by, is_stale, take_announcement, take_update
+from lightning.gossip.verifying import (
+    MAX_AHEAD_S,
+    is_newer,
+    is_signed_by,
+    is_stale,
+    take_announcement,
+    take_node,
+    take_update,
+)
 from lightning.wire.features import GOSSIP_QUERIES, Features, chain_hash, offers
 from lightning.wire.gossip import (
     ChannelAnnouncement,
     ChannelUpdate,
     Gossip,
     GossipTimestampFilter,
+    NodeAnnouncement,
     QueryChannelRange,
     QueryShortChannelIds,
     ReplyChannelRange,
     ReplyShortChannelIdsEnd,
 )
 
-MAX_QUEUED = 2_048
+MAX_QUEUED = 3_072
 """The most unverified messages of one peer. Further ones are dropped, and the next pull asks for them."""
 
-MAX_SPARE_BYTES = 256
-"""The most bytes of features and unknown fields in one message."""
+MAX_SPARE_BYTES, MAX_NODE_BYTES = 256, 1_024
+"""The most bytes of features, addresses and unknown fields in a message about a channel, and about a node."""
 
 MAX_PULLS = 2
 PULL_EVERY_S = 3_600
@@ -37,13 +46,14 @@ _RELAY_S = 600
 """How old an update may be when a peer passes it on."""
 
 _SWEPT_AT_ONCE = 256
+_Signed = ChannelAnnouncement | ChannelUpdate | NodeAnnouncement
 
 
 @dataclass(slots=True)
 class _Source:
     peer: bytes
     answers_queries: bool
-    queue: deque[ChannelAnnouncement | ChannelUpdate] = field(default_factory=deque)
+    queue: deque[_Signed] = field(default_factory=deque)
     pull: Pull | None = None
     due_s: int = 0
     resume_s: int = RESUME_S
@@ -89,9 +99,9 @@ class Intake:
         if has_changed:
             self._compare_lists()
 
-    def take(self, number: int, message: Gossip, now_s: int) -> None:
+    def take(self, number: int, message: Gossip | NodeAnnouncement, now_s: int) -> None:
         """Answer a query of any peer, or note what a source says. This verifies no signature."""
-        source = self._sources.get(number) if message.chain == self._chain else None
+        source = self._sources.get(number) if getattr(message, "chain", self._chain) == self._chain else None
         match message:
             case QueryChannelRange(chain=chain, first_block=first, blocks=blocks):
                 self.outgoing.append((number, ReplyChannelRange(chain, first, blocks, 1, b"\x00")))
@@ -103,6 +113,10 @@ class Intake:
                 source.pull.take_end()
             case ChannelAnnouncement() | ChannelUpdate() if source and len(source.queue) < MAX_QUEUED:
                 if len(message.rest) + len(getattr(message, "features", b"")) <= MAX_SPARE_BYTES:
+                    source.queue.append(message)
+            case NodeAnnouncement() if source and len(source.queue) < MAX_QUEUED:
+                size = len(message.features) + len(message.addresses) + len(message.rest)
+                if size <= MAX_NODE_BYTES and is_newer(self._graph, message, now_s):
                     source.queue.append(message)
 
     def verify(self, most: int, now_s: int) -> int:
@@ -124,19 +138,23 @@ class Intake:
             if source.pull is not None:
                 self._go_on(number, source, source.pull, now_s)
             elif source.answers_queries and now_s >= source.due_s and self._pulls() < MAX_PULLS:
-                source.pull = Pull(self._graph, self._chain, now_s, set(self.peers) - {source.peer})
+                # Some nodes never announce themselves, so a connection is asked for those only once.
+                unknown = () if source.has_finished else self._graph.out_of.keys() - self._graph.nodes.keys()
+                source.pull = Pull(self._graph, self._chain, now_s, {*self.peers, *unknown} - {source.peer})
                 self.outgoing.append((number, source.pull.first_query))
-        self._graph.loading = self._loading()
+        self._note_loading()
         self._graph.drop_results(now_s)
         self._sweep(now_s)
 
-    def _loading(self) -> Loading | None:
+    def _note_loading(self) -> None:
         sources, known = self._sources.values(), len(self._graph.channels)
         awaited = [source for source in sources if source.answers_queries and not source.has_finished]
         if any(source.has_finished for source in sources):  # a peer may list channels that it never sends
             awaited = [source for source in awaited if source.resume_s == RESUME_S]
         missing = [source.missing for source in awaited]
-        return Loading(known, max(missing)) if any(missing) or (missing and not known) else None
+        is_loading = any(missing) or (missing and not known)
+        self._graph.loading = Loading(known, max(missing)) if is_loading else None
+        self._graph.awaits_nodes = bool(awaited)
 
     def _compare_lists(self) -> None:
         """Doubt what every connected peer's list lacks, so that none can turn payments away from another.
@@ -170,13 +188,13 @@ class Intake:
             source.due_s, source.resume_s = now_s + source.resume_s, min(2 * source.resume_s, PULL_EVERY_S)
         self._compare_lists()
 
-    def _verify(
-        self, number: int, peer: bytes, said: ChannelAnnouncement | ChannelUpdate, now_s: int
-    ) -> None:
+    def _verify(self, number: int, peer: bytes, said: _Signed, now_s: int) -> None:
         if isinstance(said, ChannelAnnouncement):
             take_announcement(self._graph, said, now_s)
             if pull := self._sources[number].pull:
                 pull.take_channel(said.scid)
+        elif isinstance(said, NodeAnnouncement):
+            take_node(self._graph, said, now_s)
         elif not take_update(self._graph, said, now_s):
             # Another peer may have announced a false channel under the id of ours, which must not hide its terms.
             is_public = peer in self._graph.channels.get(said.scid, ())

@@ -37,7 +37,7 @@ class Pull:
     """Lists the peer's channels, and then asks for those that we lack or know older terms of. Times are Unix times."""
 
     def __init__(self, graph: Graph, chain: bytes, now_s: int, sought: Iterable[bytes] = ()) -> None:
-        """A channel of each `sought` node is asked for in any case, since the answer has the node's addresses."""
+        """A channel of each `sought` node is asked for in any case, since the answer has the node's announcement."""
         self._sought = set(sought)
         self._graph, self._chain = graph, chain
         self.started_s = self._asked_s = now_s

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hashlib import sha256
 
 from curve import Point, ecdsa_verify
-from lightning.gossip.graph import MAX_PUBLIC_CHANNELS, NO_LIMIT_MSAT, Edge, Graph
-from lightning.wire.features import feature_bits
+from lightning.gossip.graph import MAX_PUBLIC_CHANNELS, NO_LIMIT_MSAT, Edge, Graph, Node
+from lightning.wire.features import ONION_MESSAGES, feature_bits, offers
 from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate, NodeAnnouncement
 from lightning.wire.messages import encode_message
 
@@ -66,6 +66,21 @@ def take_update(graph: Graph, update: ChannelUpdate, now_s: int) -> bool:
         return False
     graph.set_edge(edge_of(update, source, target, update.scid))
     return True
+
+
+def take_node(graph: Graph, said: NodeAnnouncement, now_s: int) -> None:
+    """Note whether a node of the graph relays onion messages, if it signed the announcement, and that is the newest."""
+    if graph.has_node(said.node) and is_newer(graph, said, now_s) and is_signed_by(said.node, said):
+        graph.nodes[said.node] = Node(
+            said.timestamp, offers(feature_bits(said.features[-8:]), ONION_MESSAGES)
+        )
+        graph.changed.add(said.node)
+
+
+def is_newer(graph: Graph, said: NodeAnnouncement, now_s: int) -> bool:
+    """Return True if an announcement is later than the known one, and not from the future. It never gets too old."""
+    known = graph.nodes.get(said.node)
+    return (known.timestamp if known else -1) < said.timestamp <= now_s + MAX_AHEAD_S
 
 
 def is_fresh(timestamp: int, now_s: int) -> bool:

@@ -60,30 +60,32 @@ def framed_size(payload: bytes) -> int:
     return len(bigsize(len(payload))) + len(payload) + MAC_BYTES
 
 
-def wrap(hops: Sequence[tuple[bytes, bytes]], payment_hash: bytes, session: SecretScalar) -> Wrapped:
+def wrap(
+    hops: Sequence[tuple[bytes, bytes]], payment_hash: bytes, session: SecretScalar, room: int = ROOM_BYTES
+) -> Wrapped:
     """Return the onion for pairs of node id and payload. `session` must be random and serve once.
 
     Raises:
         ValueError: the payloads do not fit, or a node id is no public key.
     """
-    if not hops or sum(framed_size(payload) for _, payload in hops) > ROOM_BYTES:
+    if not hops or sum(framed_size(payload) for _, payload in hops) > room:
         raise ValueError("the route does not fit into an onion")
     secrets = _shared_secrets([node for node, _ in hops], session)
     filler = b""
     for (_, payload), secret in zip(hops[:-1], secrets, strict=False):
-        start = ROOM_BYTES - len(filler)
+        start = room - len(filler)
         filler = masked(b"rho", secret, bytes(start) + filler + bytes(framed_size(payload)))[start:]
-    body, mac = masked(b"pad", session.expose(), bytes(ROOM_BYTES)), _LAST
+    body, mac = masked(b"pad", session.expose(), bytes(room)), _LAST
     for (_, payload), secret in zip(reversed(hops), reversed(secrets), strict=True):
         plain = bigsize(len(payload)) + payload + mac + body
-        body = masked(b"rho", secret, plain[: ROOM_BYTES - len(filler)]) + filler
+        body = masked(b"rho", secret, plain[: room - len(filler)]) + filler
         mac, filler = mac_of(b"mu", secret, body + payment_hash), b""
     return Wrapped(b"\x00" + session.point().to_bytes() + body + mac, secrets)
 
 
 def peel(key: NodeKey, packet: bytes, payment_hash: bytes) -> Peeled:
-    """Remove our layer from a packet of 1,366 bytes. Raise BadOnion if it is not for us and this payment."""
-    if packet[0]:
+    """Remove our layer from a packet. Raise BadOnion if it is not for us and this payment."""
+    if packet[:1] != b"\x00":
         raise BadOnion(Code.INVALID_ONION_VERSION)
     try:
         ephemeral = Point.from_bytes(packet[1:34])
@@ -92,18 +94,17 @@ def peel(key: NodeKey, packet: bytes, payment_hash: bytes) -> Peeled:
     secret, body = key.shared_secret(ephemeral), packet[34:-MAC_BYTES]
     if not hmac.compare_digest(packet[-MAC_BYTES:], mac_of(b"mu", secret, body + payment_hash)):
         raise BadOnion(Code.INVALID_ONION_HMAC)
-    plain = masked(b"rho", secret, body + bytes(ROOM_BYTES))
-    reader = Reader(plain[:ROOM_BYTES])
+    room = len(body)
+    plain = masked(b"rho", secret, body + bytes(room))
+    reader = Reader(plain[:room])
     try:
         payload, mac = reader.take(reader.bigsize()), reader.take(MAC_BYTES)
     except WireError:
         return Peeled(secret, None, None)
     if mac == _LAST:
         return Peeled(secret, payload, None)
-    blinded = _blinding(ephemeral, secret) * ephemeral
-    return Peeled(
-        secret, payload, b"\x00" + blinded.to_bytes() + plain[-reader.left - ROOM_BYTES :][:ROOM_BYTES] + mac
-    )
+    blinded = next_factor(ephemeral, secret) * ephemeral
+    return Peeled(secret, payload, b"\x00" + blinded.to_bytes() + plain[-reader.left - room :][:room] + mac)
 
 
 def _shared_secrets(nodes: Sequence[bytes], session: SecretScalar) -> tuple[bytes, ...]:
@@ -111,11 +112,11 @@ def _shared_secrets(nodes: Sequence[bytes], session: SecretScalar) -> tuple[byte
     ephemeral = session
     for node in nodes:
         if secrets:
-            ephemeral = ephemeral.mul(_blinding(ephemeral.point(), secrets[-1]))
+            ephemeral = ephemeral.mul(next_factor(ephemeral.point(), secrets[-1]))
         secrets.append(shared_secret(ephemeral, Point.from_bytes(node)))
     return tuple(secrets)
 
 
-def _blinding(ephemeral: Point, secret: bytes) -> Scalar:
+def next_factor(ephemeral: Point, secret: bytes) -> Scalar:
     """Return the factor of the next hop's ephemeral key. It links two hops of a route, and guards no money."""
     return Scalar.from_bytes_reduced(sha256(ephemeral.to_bytes() + secret).digest())

@@ -13,6 +13,7 @@ Features = frozenset[int]
 UPFRONT_SHUTDOWN_SCRIPT = 4
 GOSSIP_QUERIES = 6
 BASIC_MPP = 16
+ONION_MESSAGES = 38
 SIMPLE_CLOSE = 60
 SIMPLE_TAPROOT = 80
 
@@ -20,10 +21,9 @@ _EXPECTED = (0, 8, 12, 14, 22, 26, 44)
 """Features without which peers disconnect, or on which the others depend: data loss protection, TLV onions, static
 remote key, payment secrets, anchors, any segwit script at shutdown, and channel types."""
 
-OUR_FEATURES: Features = frozenset(
-    bit + 1
-    for bit in (*_EXPECTED, UPFRONT_SHUTDOWN_SCRIPT, GOSSIP_QUERIES, BASIC_MPP, SIMPLE_CLOSE, SIMPLE_TAPROOT)
-)
+_USED = UPFRONT_SHUTDOWN_SCRIPT, GOSSIP_QUERIES, BASIC_MPP, ONION_MESSAGES, SIMPLE_CLOSE, SIMPLE_TAPROOT
+
+OUR_FEATURES: Features = frozenset(bit + 1 for bit in (*_EXPECTED, *_USED))
 
 
 def feature_vector(bits: Collection[int]) -> bytes:

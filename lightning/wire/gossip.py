@@ -40,7 +40,7 @@ class ChannelAnnouncement(Message, tag=256, frozen=True):
 
 
 class NodeAnnouncement(Message, tag=257, frozen=True):
-    """`node_announcement`. It is not part of `Gossip`, because the graph needs none."""
+    """`node_announcement`. It is not part of `Gossip`, because it names no chain."""
 
     signature: Signature
     features: Blob

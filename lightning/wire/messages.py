@@ -280,6 +280,13 @@ class ChannelReestablish(Message, tag=136, frozen=True):
     nonces: Annotated[TlvNonces, 22] = None
 
 
+class OnionMessage(Message, tag=513, frozen=True):
+    """`onion_message` of BOLT 4."""
+
+    path_key: UncheckedKey
+    packet: Blob
+
+
 _KINDS = {kind.__struct_config__.tag: kind for kind in Message.__subclasses__() if kind is not Ignored}
 _NUMBERS = {kind: number for number, kind in _KINDS.items() if isinstance(number, int)}
 
@@ -311,7 +318,7 @@ def decode_message(data: bytes) -> Message:
     try:
         return read_fields(_KINDS[number], reader)
     except WireError as fault:
-        if number in _GOSSIP:  # the peer may only have relayed it
+        if number in _GOSSIP or _KINDS[number] is OnionMessage:  # the peer may only have relayed it
             return Ignored(number, data[2:])
         raise WireError(f"malformed {_KINDS[number].__name__}: {fault}") from None
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import astuple, replace
 from worlds.bolt_network import Network
 from worlds.nested import fresh, number, scalar
+from worlds.onion_relays import Relays
 
 from curve import (
     KeyAggregate,
@@ -55,6 +56,7 @@ class BoltPeer:
 
     def __init__(self, chain="regtest"):
         self.network = Network(NodeKey(scalar(number())), chain)
+        self.relays = Relays(self.network)
         self.node_id, self.features, self.limits = self.network.first.node_id, OUR_FEATURES, LND_LIMITS
         self._secrets, self._seed = [scalar(number()) for _ in range(5)], fresh()
         self.keys = Basepoints(*(secret.point().to_bytes() for secret in self._secrets))
@@ -184,6 +186,9 @@ class BoltPeer:
             if self._their_script is not None and self._owes_offer and self.is_quiet:
                 self._owes_offer = False
                 self.offer_close()
+
+    def _on_OnionMessage(self, message):
+        self.outbox += self.relays.carry(message)
 
     # Opening.
 

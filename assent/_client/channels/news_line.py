@@ -13,7 +13,13 @@ from assent._client.session import ClientSession
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
-from cluster.features.channels.protocol.payments import AskInvoices, News, PaymentAsks, PaymentRequest
+from cluster.features.channels.protocol.payments import (
+    AskInvoices,
+    FetchInvoice,
+    News,
+    PaymentAsks,
+    PaymentRequest,
+)
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.kinds import NO_ID, Kind
@@ -68,19 +74,25 @@ class NewsLine:
         if not self.has_release_14:
             self.ask(AskInvoices(()))  # it greets before it answers
         if not self.has_release_14:
-            raise PeerError(
-                f"coordinator {self.host.name}, which hosts the channels, needs Assent 0.14 or later to {action}; "
-                "upgrade it",
-                code="coordinator-too-old",
-            )
+            raise self.too_old(action)
 
-    def send(self, asks: PaymentAsks) -> HostCall:
+    def too_old(self, action: str) -> PeerError:
+        """Return the error for a host whose release is too old for `action`."""
+        return PeerError(
+            f"coordinator {self.host.name}, which hosts the channels, needs Assent 0.14 or later to {action}; "
+            "upgrade it",
+            code="coordinator-too-old",
+        )
+
+    def send(self, asks: PaymentAsks | FetchInvoice) -> HostCall:
         """Send a request, and repeat it until it is answered or the returned call is ended."""
         call = self._call(asks)
         self.connection.send(self.connection.client.call_host(call, now(), os.urandom(32)))
         return call
 
-    def ask(self, asks: PaymentAsks, timeout_s: float = ANSWER_S) -> News:
+    def ask(
+        self, asks: PaymentAsks | FetchInvoice, timeout_s: float = ANSWER_S, most_s: float = ANSWER_S
+    ) -> News:
         """Send a request and return the answer, which `take` returns too.
 
         Raises:
@@ -89,7 +101,7 @@ class NewsLine:
         """
         try:
             while True:
-                run_call(self.connection, call := self._call(asks), min(timeout_s, ANSWER_S), self._has_moved)
+                run_call(self.connection, call := self._call(asks), min(timeout_s, most_s), self._has_moved)
                 if not self._has_moved():
                     break
                 self._follow_host()
@@ -142,7 +154,7 @@ class NewsLine:
         if (host := known_host(self.connection, self.wallet)) is not None and host != self.host:
             self.host, self.inbox.host, self.latest = host, host.identity, None
 
-    def _call(self, asks: PaymentAsks) -> HostCall:
+    def _call(self, asks: PaymentAsks | FetchInvoice) -> HostCall:
         topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
         return HostCall(topic, os.urandom(32), (self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS)
 

@@ -10,6 +10,7 @@ from typing import TypeVar
 from cluster.features.channels.host import resting
 from cluster.features.channels.host.client_states import ClientStates
 from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.invoice_fetcher import InvoiceFetcher
 from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.offers import offer_rule
 from cluster.features.channels.host.peers import Connection, Peers, partners_in
@@ -19,7 +20,7 @@ from cluster.features.channels.host.troubles import Trouble, Violation, unexpect
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
-from cluster.features.channels.protocol.payments import AskInvoices, PaymentRequest
+from cluster.features.channels.protocol.payments import AskInvoices, FetchInvoice, PaymentRequest
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import BookPiece, Query, Request
 from cluster.features.channels.protocol.revisions import encode_for
@@ -38,7 +39,7 @@ from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
 from lightning.peer_addresses import Announced
 from lightning.values import Value, decode
-from lightning.wire.messages import Pong
+from lightning.wire.messages import OnionMessage, Pong
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
 """How often timers are checked. A message is acted on at once, unless its round needs more replies."""
@@ -134,6 +135,7 @@ class Host:
         elif header.kind is Kind.CHANNEL_PAYMENTS:
             asks = _read(message, PaymentRequest).asks
             self._has_news |= not isinstance(asks, AskInvoices)
+            self._due_ms = due_ms if isinstance(asks, FetchInvoice) else 0
             with self._contained():
                 wallet.answer_payments(asks, message)
         elif header.sender in (members := wallet.parts.group.members):
@@ -172,7 +174,11 @@ class Host:
                 self._keep_connections()
             dues += self._context.take_alarms()
             self._due_ms = max(now_ms + 1, min([now_ms + self._pause_ms(now_ms), *dues]))
-        return self._due_ms
+        due_ms = self._due_ms
+        for fetcher in self._busy_fetchers(turn):
+            with self._contained():
+                due_ms = max(now_ms + 1, min([due_ms, *fetcher.run()]))
+        return due_ms
 
     # For the process.
 
@@ -219,6 +225,11 @@ class Host:
 
     def handle(self, event: PeerEvent, turn: Turn) -> None:
         """Take note of an event. The end of the turn acts on it."""
+        if isinstance(event, Received) and isinstance(event.message, OnionMessage):
+            for fetcher in self._busy_fetchers(turn):
+                with self._contained():
+                    fetcher.take(event.message)
+            return
         self._peers.handle(event, turn.now.monotonic_ms)
         self._due_ms, self._has_news = 0, True
         if isinstance(event, Received) and isinstance(event.message, Pong):
@@ -246,6 +257,12 @@ class Host:
             payload = encode_for(answer, self._context.versions.revision(message.header.sender))
             with suppress(ValueError):  # too large; the client reports that the host is silent
                 turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
+
+    def _busy_fetchers(self, turn: Turn) -> list[InvoiceFetcher]:
+        """Return the fetchers that await a reply. They work without a visit of the channels."""
+        if busy := [wallet.fetcher for wallet in self.wallets.values() if wallet.fetcher.fetches]:
+            self._context.enter(turn)
+        return busy
 
     def _pause_ms(self, now_ms: int) -> int:
         """Note the end of a turn, and return how soon the timers must be checked."""

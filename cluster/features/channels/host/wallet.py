@@ -18,6 +18,7 @@ from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.handover import HandoverLeader
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.inviting import Inviter
+from cluster.features.channels.host.invoice_fetcher import InvoiceFetcher
 from cluster.features.channels.host.jobs import Worker
 from cluster.features.channels.host.log_leader import LogLeader
 from cluster.features.channels.host.members import Members
@@ -44,7 +45,7 @@ from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.payments import PaymentAsks
+from cluster.features.channels.protocol.payments import FetchInvoice, PaymentAsks
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import (
     BookPiece,
@@ -94,7 +95,7 @@ class HostedWallet:
         self.addresses = AddressRelay(group.wallet_id, context)
         self._trials = Trials(self.parts)
         self.inviter = Inviter(self.parts)
-        self.payer = Payer(self.parts)
+        self.payer, self.fetcher = Payer(self.parts), InvoiceFetcher(self.parts)
         self.parts.would_pay = self.payer.has_approved
         self.money = Money(self.parts, self.payer)
         self.accounts = Accounts(self.parts, self._channels, self.money.hints)
@@ -214,12 +215,15 @@ class HostedWallet:
         )
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
-    def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
+    def answer_payments(self, asks: PaymentAsks | FetchInvoice, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""
         self.visits.follow()
         try:
             requests.check_host(self.parts)
-            self.money.answer(asks, message)
+            if isinstance(asks, FetchInvoice):
+                self.fetcher.ask(asks.request, message)
+            else:
+                self.money.answer(asks, message)
         except Refusal as refusal:
             send_news(self.parts, message, replace(blank_news(self.parts), refused=shown(refusal)))
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec import DecodeError
 from msgspec.msgpack import Decoder, encode
 
-from lightning.gossip.graph import Edge, Graph
+from lightning.gossip.graph import Edge, Graph, Node
 from lightning.values import U16, U32, U63, Bytes33
 
 SAVED_AT_ONCE = 512
@@ -18,6 +18,7 @@ _Terms = tuple[bool, U32, U32, U16, U63, U63, U32]
 """Whether the edge starts at the first node, and its fields from `base_msat` on."""
 
 _ROW = Decoder(tuple[Bytes33, Bytes33, U63, tuple[_Terms, ...]])
+_NODE = Decoder(Node)
 _FAULTS = (sqlite3.Error, OSError, DecodeError, TypeError)
 
 
@@ -38,16 +39,24 @@ class GossipFile:
                 self._database = self._open()
 
     def save(self, most: int = SAVED_AT_ONCE) -> None:
-        """Write up to `most` changed channels."""
+        """Write up to `most` changed channels and nodes."""
         graph = self.graph
-        scids = [graph.changed.pop() for _ in range(min(most, len(graph.changed)))]
-        if not scids or self._database is None:
+        keys = [graph.changed.pop() for _ in range(min(most, len(graph.changed)))]
+        if not keys or self._database is None:
             return
-        kept = [(scid.to_bytes(8), _row(graph, scid)) for scid in scids if scid in graph.channels]
-        gone = [(scid.to_bytes(8),) for scid in scids if scid not in graph.channels]
+        execute = self._database.execute
         with suppress(sqlite3.Error), self._database:
-            self._database.executemany("INSERT OR REPLACE INTO channels VALUES (?, ?)", kept)
-            self._database.executemany("DELETE FROM channels WHERE scid = ?", gone)
+            for key in keys:
+                if isinstance(key, bytes) and key in graph.nodes:
+                    execute("INSERT OR REPLACE INTO nodes VALUES (?, ?)", (key, encode(graph.nodes[key])))
+                elif isinstance(key, bytes):
+                    execute("DELETE FROM nodes WHERE id = ?", (key,))
+                elif key in graph.channels:
+                    execute(
+                        "INSERT OR REPLACE INTO channels VALUES (?, ?)", (key.to_bytes(8), _row(graph, key))
+                    )
+                else:
+                    execute("DELETE FROM channels WHERE scid = ?", (key.to_bytes(8),))
 
     def close(self) -> None:
         """Write all changes, and close the file. Safe to call twice."""
@@ -62,6 +71,7 @@ class GossipFile:
         try:
             database.executescript(
                 "PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;"
+                "CREATE TABLE IF NOT EXISTS nodes (id BLOB PRIMARY KEY, node BLOB) WITHOUT ROWID;"
                 "CREATE TABLE IF NOT EXISTS channels (scid BLOB PRIMARY KEY, channel BLOB) WITHOUT ROWID"
             )
             self._load(database)
@@ -84,6 +94,11 @@ class GossipFile:
                     source, target = (first, second) if terms[0] else (second, first)
                     self.graph.set_edge(Edge(source, target, scid, *terms[1:]))
         self.graph.changed.clear()
+        for node, row in database.execute("SELECT CAST(id AS BLOB), node FROM nodes"):
+            if self.graph.has_node(node):
+                self.graph.nodes[nodes[node]] = _NODE.decode(row)
+            else:
+                self.graph.changed.add(node)
 
 
 def _row(graph: Graph, scid: int) -> bytes:

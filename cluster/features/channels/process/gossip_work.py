@@ -58,6 +58,7 @@ class GossipWork:
             if isinstance(event, Received) and isinstance(event.message, Gossip):
                 self._intake.take(event.connection, event.message, now_s)
             elif isinstance(event, Received) and isinstance(event.message, NodeAnnouncement):
+                self._intake.take(event.connection, event.message, now_s)
                 if event.message.node in peers and any(it.connection == event.connection for it in partners):
                     others.append(event)
             else:

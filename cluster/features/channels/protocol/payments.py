@@ -30,6 +30,15 @@ class AskQuote(Value, frozen=True, tag="quote"):
     max_fee_msat: Msat
 
 
+FETCH_MS = 30_000
+
+
+class FetchInvoice(Value, frozen=True, tag="fetch"):
+    """Asks a host of revision 9 to send an `invoice_request` (BOLT 12). It answers within `FETCH_MS`."""
+
+    request: Annotated[bytes, Meta(max_length=32_768)]
+
+
 class AskNeeds(Value, frozen=True, tag="needs"):
     """Asks a host of revision 9 which of these invoices only a jammed channel can pay."""
 
@@ -212,9 +221,11 @@ class News(Value, frozen=True):
         tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED), SINCE_14
     ] = ()
     """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
+    offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
+    """The payee's invoice, in answer to `FetchInvoice`."""
 
 
 class PaymentRequest(Value, frozen=True):
     """The payload of `Kind.CHANNEL_PAYMENTS`."""
 
-    asks: PaymentAsks
+    asks: PaymentAsks | FetchInvoice

@@ -1,0 +1,77 @@
+"""Has the host carry an invoice request to an offer's issuer. The reply is not verified here."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from queue import Empty, SimpleQueue
+
+from assent._client.channels.news_line import NewsLine
+from assent._client.file_watch import wake_log_watches
+from cluster.devices.host_call import HostCall
+from cluster.errors import ClusterError, PeerError, one_line
+from cluster.features.channels.protocol.payments import FETCH_MS, AskInvoices, FetchInvoice, News
+from cluster.io.storage.datadir import DataDir
+
+__all__ = ["OfferDesk", "fetch_reply"]
+
+PATIENCE_S = FETCH_MS / 1000 + 5
+_ACTION = "pay an offer"
+
+
+def fetch_reply(line: NewsLine, request: bytes) -> bytes:
+    """Return the payee's invoice for a request, as TLV records. Raise PeerError if there is none."""
+    line.require_release_14(_ACTION)
+    return _reply_in(line.ask(FetchInvoice(request), PATIENCE_S, most_s=PATIENCE_S))
+
+
+@dataclass(eq=False, slots=True)
+class _Wish:
+    request: bytes
+    results: SimpleQueue[bytes | ClusterError] = field(default_factory=SimpleQueue)
+
+
+class OfferDesk:
+    """Lets any thread fetch over the line of the one thread that watches the record log and calls `step`."""
+
+    def __init__(self, datadir: DataDir) -> None:
+        self._datadir, self._wishes = datadir, set[_Wish]()
+        self._calls: dict[_Wish, HostCall] = {}
+        self._addressee: object = None
+
+    def fetch(self, request: bytes) -> bytes:
+        """Return or raise what `fetch_reply` does."""
+        self._wishes.add(wish := _Wish(request))
+        wake_log_watches(self._datadir)
+        try:
+            result = wish.results.get(timeout=PATIENCE_S)
+        except Empty:
+            self._wishes.discard(wish)
+            reason = "the host of the channels does not answer; check that it runs (`assent run`)"
+            result = PeerError(reason, code="channel-host-unreachable")
+        if isinstance(result, ClusterError):
+            raise result
+        return result
+
+    def step(self, line: NewsLine) -> None:
+        """Send the new requests, and hand out the answers, without waiting."""
+        before, self._addressee = self._addressee, (line, line.host, line.has_release_14)
+        for wish in [each for each in self._calls if each not in self._wishes or before != self._addressee]:
+            self._calls.pop(wish).end()
+        for wish in self._wishes.copy():
+            if wish not in self._calls:  # a host greets before it answers, which shows its release
+                self._calls[wish] = line.send(
+                    FetchInvoice(wish.request) if line.has_release_14 else AskInvoices(())
+                )
+            try:
+                if (news := line.answer(self._calls[wish])) is None:
+                    continue
+                wish.results.put(_reply_in(news) if line.has_release_14 else line.too_old(_ACTION))
+            except ClusterError as error:
+                wish.results.put(error)
+            self._wishes.discard(wish)
+
+
+def _reply_in(news: News) -> bytes:
+    if news.refused is not None:
+        raise PeerError(f"nothing was paid: {one_line(news.refused.reason)}", code="no-invoice")
+    return news.offer_reply
