@@ -13,6 +13,8 @@ TOR = "127.0.0.1:9050"
 PROXY_TIMEOUT_FACTOR = 3
 """Timeouts are this many times longer through a proxy: a Tor circuit adds seconds."""
 
+LOCAL_HINT = "; give a machine of your own network by its IP address"
+
 _LOCAL_SUFFIXES = (
     ".localhost",
     ".localdomain",
@@ -102,6 +104,6 @@ def _connect_through_proxy(proxy: str, host: str, port: int, timeout_s: float) -
     except ProxyConnectionError:
         raise OSError(f"no SOCKS proxy at {proxy}; start Tor, or correct `socks` in config.yaml") from None
     except (ProxyError, ProxyTimeoutError, ValueError) as error:
-        hint = "" if is_onion(host) else "; give a machine of your own network by its IP address"
+        hint = "" if is_onion(host) else LOCAL_HINT
         raise OSError(f"the SOCKS proxy {proxy} reports: {error}{hint}") from None
     return connected

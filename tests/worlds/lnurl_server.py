@@ -7,7 +7,8 @@ import ssl
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
 from urllib.parse import parse_qs, urlsplit
 
 from taproot import bolt11
@@ -20,17 +21,18 @@ def encoded(url: str) -> str:
     return bolt11.encode("lnurl", "", url.encode())
 
 
-class LnurlServer(ThreadingHTTPServer):
+class LnurlServer(ThreadingTCPServer):
     """`make_invoice` takes msat, and returns an invoice or a whole reply. `asked` and `invoices` list what happened.
 
     `replies` has other answers by path, as a status, headers and a body.
     """
 
-    request_queue_size = 128
+    request_queue_size, daemon_threads = 128, True
 
     def __init__(self, make_invoice: Callable[[int], str | dict]) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.make_invoice, self.asked, self.invoices, self.replies = make_invoice, [], [], {}
+        self.server_port = self.server_address[1]
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.address, self.lnurl = f"shop@127.0.0.1:{self.server_port}", encoded(f"{self.url}/pay/1")
         self.terms = {

@@ -12,7 +12,7 @@ from urllib.parse import quote, urljoin
 from assent._client.lightning.public_hosts import connect_public
 from assent._client.payments.wording import msats
 from assent._client.web import get, parse_url
-from chain.connector import Connector, is_onion
+from chain.connector import LOCAL_HINT, Connector, is_onion
 from cluster.errors import PeerError, UsageError
 from cluster.io.state_store.config import is_loopback
 from cluster.protocol.inputs.lnurl import Lnurl, check_kind
@@ -51,8 +51,9 @@ def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) 
         if invoice.amount_msat != msat:
             raise ValueError(f"its invoice is for {msats(invoice.amount_msat)}, not {msats(msat)}")
     except ValueError as problem:
-        advice = "" if ";" in str(problem) else "; try later, or ask the payee for an invoice"
-        raise PeerError(f"no invoice from {lnurl.shown}: {problem}{advice}", code="no-invoice") from None
+        reason = str(problem).removesuffix(LOCAL_HINT.lower())
+        advice = "" if ";" in reason else "; try later, or ask the payee for an invoice"
+        raise PeerError(f"no invoice from {lnurl.shown}: {reason}{advice}", code="no-invoice") from None
     return invoice
 
 
