@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from lightning.wire.codec import WireError, write_records
+from taproot.blinded_paths import BlindedPath
 
 AMOUNT, EXPIRY, NEXT_CHANNEL, PAYMENT_DATA, METADATA = 2, 4, 6, 8, 16
+PATH_DATA, PATH_KEY, TOTAL = 10, 12, 18
 
 
 def forward_payload(msat: int, expiry: int, scid: int) -> bytes:
@@ -24,6 +26,14 @@ def final_payload(
         (PAYMENT_DATA, secret + _truncated(total_msat)),
     ]
     return write_records(records if metadata is None else [*records, (METADATA, metadata)])
+
+
+def blinded_payloads(path: BlindedPath, msat: int, expiry: int, total_msat: int) -> list[bytes]:
+    """Return the payload for each hop of a blinded path. Only the last is told the amounts and the expiry."""
+    hops = [[(PATH_DATA, data)] for _, data in path.hops]
+    hops[0].append((PATH_KEY, path.key))
+    hops[-1] += (AMOUNT, _truncated(msat)), (EXPIRY, _truncated(expiry)), (TOTAL, _truncated(total_msat))
+    return [write_records(sorted(records)) for records in hops]
 
 
 def read_truncated(data: bytes, size: int) -> int:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from enum import StrEnum
 
 from lightning.gossip.graph import Graph
-from lightning.routing.learning import Failed
+from lightning.routing.blinded import path_edges
+from lightning.routing.learning import EdgeId, Failed
 from lightning.routing.payment_graph import PaymentGraph
 from lightning.routing.routes import FirstHop as FirstHop  # noqa: PLC0414
-from lightning.routing.routes import Route, most_edges
+from lightning.routing.routes import Route, fits_onion
 from lightning.routing.routes import Wish as Wish  # noqa: PLC0414
 from lightning.routing.search import Search, Weights
-from lightning.routing.splitting import Guess, Split
+from lightning.routing.splitting import MAX_PARTS, Guess, Split
 
 _CHEAP, _QUICK = Weights(1.0, 0.0, 1e-3, 0.0), Weights(1e-9, 1.0, 1.0, 0.0)
 
@@ -27,11 +29,11 @@ class Lack(StrEnum):
 
 
 class NoRoute(Exception):
-    """No routes were found. The message is one line for the owner."""
+    """No routes were found. The message is one line for the owner. `unfit` are blinded paths that were too long."""
 
-    def __init__(self, lack: Lack, reason: str) -> None:
+    def __init__(self, lack: Lack, reason: str, unfit: Sequence[EdgeId] = ()) -> None:
         super().__init__(reason)
-        self.lack = lack
+        self.lack, self.unfit = lack, unfit
 
 
 def find_routes(
@@ -42,8 +44,11 @@ def find_routes(
     hops = [hop for hop in first_hops if hop.slots > 0]
     _check_capacity(wish, hops, wish.msat)
     search = Search(PaymentGraph(graph, wish.payable, failed, wish.our_id))
+    dead = [key for key, expiry in failed.paths.items() if expiry >= wish.final_expiry]
+    if wish.payable.paths:
+        _check_paths(wish, dead)
     try:
-        return _find(search, wish, hops, failed)
+        return _find_fitting(search, wish, hops, failed, dead)
     except NoRoute as fault:
         if graph.loading is None or fault.lack is Lack.CAPACITY:
             raise
@@ -53,12 +58,38 @@ def find_routes(
         failed.work += search.work
 
 
-def _find(search: Search, wish: Wish, hops: Sequence[FirstHop], failed: Failed) -> list[Route]:
+def _check_paths(wish: Wish, dead: Sequence[EdgeId]) -> None:
+    edges = [edge for edge in path_edges(wish.payable) if (edge.source, edge.scid) not in dead]
+    if not edges:
+        raise NoRoute(Lack.ROUTE, "no path is left; ask the payee if it is online and can receive the amount")
+    least_msat = min(edge.min_msat for edge in edges)
+    most_msat = max(edge.max_msat for edge in edges) * (MAX_PARTS if wish.payable.may_split else 1)
+    if not least_msat <= wish.msat <= most_msat:
+        bound = f"least {_sats(least_msat)}" if wish.msat < least_msat else f"most {most_msat // 1000:,} sat"
+        raise NoRoute(Lack.ROUTE, f"the payee's blinded paths carry at {bound}; pay another amount")
+
+
+def _find_fitting(
+    search: Search, wish: Wish, hops: Sequence[FirstHop], failed: Failed, dead: Sequence[EdgeId]
+) -> list[Route]:
+    try:
+        return _find(search, wish, hops, failed, dead)
+    except NoRoute as fault:
+        if fault.unfit:
+            with suppress(NoRoute):
+                return _find_fitting(search, wish, hops, failed, [*dead, *fault.unfit])
+        raise
+
+
+def _find(
+    search: Search, wish: Wish, hops: Sequence[FirstHop], failed: Failed, dead: Sequence[EdgeId]
+) -> list[Route]:
+    too_much = failed.too_much | dict.fromkeys(dead, 0)
     usable = [hop for hop in hops if hop.channel_id not in failed.channels]
     # An edge that lacked funds is first trusted with half as much, and only then with nearly as much.
     known: list[Route] = []
     for eighths, spreads in ((4, True), (7, False)):
-        guess = Guess({key: msat * eighths // 8 for key, msat in failed.too_much.items()}, spreads, known)
+        guess = Guess({key: msat * eighths // 8 for key, msat in too_much.items()}, spreads, known)
         split = Split(search, wish, usable, guess, _usual_weights(wish))
         if split.run():
             return _within_limits(split.routes, search, wish, usable, guess._replace(known=()))
@@ -120,10 +151,11 @@ def _fault(wish: Wish, routes: Sequence[Route]) -> NoRoute | None:
             f"the quickest route found can lock the money for {expiry - wish.tip:,} blocks, "
             f"and the limit is {max(0, wish.last_block - wish.tip):,}",
         )
-    if any(len(route.edges) > most_edges(wish.payable) for route in routes):
-        return NoRoute(
-            Lack.ROUTE, "the route to the payee and the invoice's metadata do not fit into an onion"
-        )
+    if long := [route for route in routes if not fits_onion(route, wish.payable)]:
+        unfit = [(route.edges[-1].source, route.edges[-1].scid) for route in long if route.is_blinded]
+        extra = "blinded path" if unfit else "metadata"
+        reason = f"the route to the payee and the invoice's {extra} do not fit into an onion"
+        return NoRoute(Lack.ROUTE, reason, unfit)
     return None
 
 

@@ -33,6 +33,8 @@ class Failed:
     """Edges with the terms that their sources gave in a failure. Each gets one such chance."""
     suspects: Counter[bytes] = field(default_factory=Counter)
     """How many failed HTLCs each node has or may have handled. One that lies can blame ever new edges behind it."""
+    paths: dict[EdgeId, int] = field(default_factory=dict)
+    """The final expiry with which each blinded path has failed. A new block may have been the cause."""
     work: int = 0
     """What its latest searches have cost, in the units of `search.MAX_WORK`."""
 
@@ -50,16 +52,20 @@ def learn(
     graph: Graph, failed: Failed, route: Route, secrets: Sequence[bytes], reason: bytes | None, now_s: int
 ) -> Lesson:
     """Note why an HTLC failed. `reason` is None after `update_fail_malformed_htlc`, and `now_s` a Unix time."""
+    failure = None if reason is None else open_failure(secrets, reason)
+    if route.is_blinded and _is_inside(route, failure, len(secrets) - 1):
+        note_carried(graph, route, failure.hop if failure else 0, now_s)
+        failed.paths[route.edges[-1].source, route.edges[-1].scid] = route.final_expiry
+        return Lesson(False, False, "the payee's blinded path failed")
     if reason is None:
         failed.channels.add(route.channel_id)
         return Lesson(False, False, "the peer could not read the onion")
-    failure = open_failure(secrets, reason)
     if failure is None:
         _avoid_route(graph, failed, route, now_s)
         return Lesson(False, False, "a node on the route gave a reason that cannot be read")
     name = code_name(failure.code)
     note_carried(graph, route, failure.hop, now_s)
-    if failure.hop == len(route.edges):
+    if failure.hop == len(secrets) - 1:
         return Lesson(
             not _may_retry(failed, route, failure), True, f"the payee answered {name}", failure.height
         )
@@ -77,8 +83,18 @@ def learn(
 
 def note_carried(graph: Graph, route: Route, count: int, now_s: int) -> None:
     """Remember that the first `count` edges of a route have carried its HTLC."""
-    for edge, msat in zip(route.edges[:count], route.amounts[1:], strict=False):
+    for edge, msat in zip(route.real_edges[:count], route.amounts[1:], strict=False):
         graph.note_success(edge, msat, now_s)
+
+
+def _is_inside(route: Route, failure: Failure | None, last_hop: int) -> bool:
+    """Return True if only the blinded path is to blame, and the payee has not given a reason of its own."""
+    first = len(route.real_edges)
+    if failure is None:
+        return not first
+    if failure.code & BAD_ONION:  # if the first node calls the onion malformed, the hop before it answers
+        return failure.hop >= first - (failure.code == Code.INVALID_ONION_BLINDING)
+    return first <= failure.hop < last_hop
 
 
 def _may_retry(failed: Failed, route: Route, failure: Failure) -> bool:
@@ -93,10 +109,11 @@ def _may_retry(failed: Failed, route: Route, failure: Failure) -> bool:
 def _avoid_route(graph: Graph, failed: Failed, route: Route, now_s: int) -> None:
     """Any hop may be to blame. Doubt all edges, but rule out only one, since the ends often have no alternative."""
     failed.suspects.update(route.nodes[:-1])
-    for edge in route.edges:
+    for edge in route.real_edges:
         graph.doubt(edge, 0, now_s)
     if route.edges:
-        _limit(graph, failed, route.edges[len(route.edges) // 2], 0, now_s)
+        middle = route.edges[len(route.edges) // 2]
+        failed.too_much[middle.source, middle.scid] = 0
     else:
         failed.channels.add(route.channel_id)
 

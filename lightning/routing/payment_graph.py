@@ -1,4 +1,4 @@
-"""The graph as one payment sees it: with the invoice's hints, and without us and what has failed."""
+"""The graph as one payment sees it: with the invoice's hints or paths, and without us and what has failed."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from lightning.gossip.graph import NO_LIMIT_MSAT, Edge, Graph
 from lightning.invoices import Payable
+from lightning.routing.blinded import HIDDEN, path_edges
 from lightning.routing.learning import EdgeId, Failed
 
 Room = Mapping[EdgeId, int]
@@ -20,12 +21,12 @@ class PaymentGraph:
 
     def __init__(self, graph: Graph, payable: Payable, failed: Failed, our_id: bytes) -> None:
         self._graph, self._corrected = graph, failed.corrected
-        self.payee = payable.payee
-        self.avoided = (failed.nodes | {our_id}) - {payable.payee}
+        self.payee = HIDDEN if payable.paths else payable.payee
+        self.avoided = (failed.nodes | {our_id}) - {self.payee}
         self.suspicion = {node: count // SUSPECT_AFTER for node, count in failed.suspects.items()}
         self._hints_out_of: dict[bytes, list[Edge]] = {}
         self._hints_into: dict[bytes, list[Edge]] = {}
-        for edge in _hinted_edges(payable):
+        for edge in path_edges(payable) or _hinted_edges(payable):
             self._hints_out_of.setdefault(edge.source, []).append(edge)
             self._hints_into.setdefault(edge.target, []).append(edge)
 

@@ -8,7 +8,7 @@ from curve import SecretScalar
 from lightning.gossip.graph import Edge
 from lightning.invoices import Payable
 from lightning.onion.packet import ROOM_BYTES, Wrapped, framed_size, wrap
-from lightning.onion.payloads import final_payload, forward_payload
+from lightning.onion.payloads import blinded_payloads, final_payload, forward_payload
 from lightning.values import MAX_HTLCS, U32, Bytes32, Bytes33, Msat, Value
 
 MAX_EDGES = 19
@@ -38,8 +38,10 @@ class Wish(NamedTuple):
 
     @property
     def final_expiry(self) -> int:
-        """The expiry of the payee's HTLC."""
-        return self.tip + self.payable.final_delta + SPARE_BLOCKS
+        """The expiry of the payee's HTLC. Along a blinded path it gets more, out of that path's delta."""
+        # lnd's paths include spare blocks, and refuse further ones if the invoice lives under 20 minutes.
+        has_spare = self.payable.paths and not self.payable.invoice.offer_id
+        return self.tip + self.payable.final_delta + (0 if has_spare else SPARE_BLOCKS)
 
 
 class Route(Value, frozen=True):
@@ -50,6 +52,16 @@ class Route(Value, frozen=True):
     edges: tuple[Edge, ...]
     msat: Msat
     final_expiry: U32
+
+    @property
+    def is_blinded(self) -> bool:
+        """True if the last edge stands for a blinded path."""
+        return bool(self.edges) and self.edges[-1].scid < 0
+
+    @property
+    def real_edges(self) -> tuple[Edge, ...]:
+        """The edges that are channels."""
+        return self.edges[:-1] if self.is_blinded else self.edges
 
     @property
     def amounts(self) -> list[int]:
@@ -80,19 +92,27 @@ class Route(Value, frozen=True):
         return [self.peer, *(edge.target for edge in self.edges)]
 
 
-def most_edges(payable: Payable) -> int:
-    """Return the number of edges that surely fit an onion. It is negative if the metadata is too long."""
-    last = final_payload(payable.msat, 2**32 - 1, payable.secret, payable.msat, payable.metadata)
-    other = forward_payload(2**64 - 1, 2**32 - 1, 0)
-    return min(MAX_EDGES, (ROOM_BYTES - framed_size(last)) // framed_size(other))
+def fits_onion(route: Route, payable: Payable) -> bool:
+    """Return True if an onion has room for a route, with the invoice's metadata or blinded path."""
+    size = sum(framed_size(payload) for _, payload in _hops(route, payable))
+    return size <= ROOM_BYTES and len(route.edges) <= MAX_EDGES
 
 
 def onion_for(route: Route, payable: Payable, entropy: bytes) -> Wrapped:
     """Return the onion of a route. `entropy` must be 32 random bytes that serve once."""
-    payloads, expiry = [], route.expiry
-    for edge, msat in zip(route.edges, route.amounts[1:], strict=True):
+    session = SecretScalar.derive("assent/channel/onion", entropy, payable.payment_hash)
+    return wrap(_hops(route, payable), payable.payment_hash, session)
+
+
+def _hops(route: Route, payable: Payable) -> list[tuple[bytes, bytes]]:
+    nodes, payloads, expiry = route.nodes, [], route.expiry
+    for edge, msat in zip(route.real_edges, route.amounts[1:], strict=False):
         expiry -= edge.delta
         payloads.append(forward_payload(msat, expiry, edge.scid))
-    payloads.append(final_payload(route.msat, expiry, payable.secret, payable.msat, payable.metadata))
-    session = SecretScalar.derive("assent/channel/onion", entropy, payable.payment_hash)
-    return wrap(list(zip(route.nodes, payloads, strict=True)), payable.payment_hash, session)
+    if route.is_blinded:
+        path = payable.paths[~route.edges[-1].scid].path
+        nodes[-1:] = (node for node, _ in path.hops[1:])
+        payloads += blinded_payloads(path, route.msat, route.final_expiry, payable.msat)
+    else:
+        payloads.append(final_payload(route.msat, expiry, payable.secret, payable.msat, payable.metadata))
+    return list(zip(nodes, payloads, strict=True))

@@ -42,6 +42,7 @@ class Split:
         self._room, self._spreads = dict(guess.room), guess.spreads
         self._known = sorted(guess.known, key=lambda route: route.fee_msat / route.msat)
         self._too_much = NO_LIMIT_MSAT
+        self._min_part = max(MIN_PART_MSAT, min((way.min_msat for way in wish.payable.paths), default=0))
         self.routes: list[Route] = []
         self.needed_msat = wish.msat
 
@@ -50,7 +51,7 @@ class Split:
         left = self._wish.msat
         while left:
             parts = MAX_PARTS - len(self.routes) if self._wish.payable.may_split else 1
-            if (route := self._next(left, min(left, max(MIN_PART_MSAT, -(-left // parts))))) is None:
+            if (route := self._next(left, min(left, max(self._min_part, -(-left // parts))))) is None:
                 return False
             self._reserve(route)
             left -= route.msat
@@ -121,7 +122,7 @@ class Split:
         while low < high:
             middle = (low + high + 1) // 2
             low, high = (middle, high) if self._fits(replace(route, msat=middle)) else (low, middle - 1)
-        return replace(route, msat=low if low == left else max(route.msat, min(low, left - MIN_PART_MSAT)))
+        return replace(route, msat=low if low == left else max(route.msat, min(low, left - self._min_part)))
 
     def _reserve(self, route: Route) -> None:
         hop = self._hops[route.channel_id]

@@ -3,33 +3,43 @@
 from hashlib import sha256
 from typing import NamedTuple
 
+from msgspec.structs import replace
+from worlds import offers
 from worlds.nested import fresh, number, scalar
 
 from lightning.gossip.graph import Edge
-from lightning.invoices import InvoiceTerms, write_invoice
+from lightning.invoices import InvoiceTerms, PayPath, read_payable, write_invoice
 from lightning.node_key import NodeKey
+from lightning.onion.blinding import PATH_ID, Unblinded, blind
 from lightning.onion.codes import Code
 from lightning.onion.failures import seal_failure
 from lightning.onion.packet import BadOnion, masked, peel
-from lightning.onion.payloads import AMOUNT, EXPIRY, NEXT_CHANNEL, PAYMENT_DATA
+from lightning.onion.payloads import AMOUNT, EXPIRY, NEXT_CHANNEL, PATH_DATA, PATH_KEY, PAYMENT_DATA, TOTAL
+from lightning.routing.blinded import NEXT_SCID, RELAY
 from lightning.wire import messages as wire
 from lightning.wire.codec import Reader
+from taproot import bolt11
 
 FINAL_DELTA = 80
 
 
 class Arrival(NamedTuple):
-    """An HTLC at its payee: the first hop's message, the amount, and the secrets of the nodes on its way."""
+    """An HTLC at its payee: the first hop's message, the amount, and the secrets of the nodes on its way.
+
+    `is_hidden` means that it has passed the first node of a blinded path, which alone answers.
+    """
 
     add: wire.UpdateAddHtlc
     msat: int
     secrets: tuple[bytes, ...]
+    is_hidden: bool = False
 
 
 class Network:
     """`broken` has the failure code of each channel that forwards nothing, and `liquidity` its largest HTLC.
 
     `received` has the msat of each paid invoice by hash. While `is_holding`, payees settle nothing.
+    Blinded paths also take the payments of any invoice of `issuers`.
     """
 
     def __init__(self, first, chain="regtest"):
@@ -37,7 +47,7 @@ class Network:
         self.first, self.keys = first, {first.node_id: first}
         self.edges, self.broken, self.liquidity = {}, {}, {}
         self.invoices, self.received, self.held = {}, {}, {}
-        self.is_holding, self.height = False, 0
+        self.is_holding, self.height, self.issuers = False, 0, []
 
     def node(self):
         """Add a node, and return its id."""
@@ -63,6 +73,45 @@ class Network:
         self.invoices[terms.payment_hash] = key.node_id, terms, preimage
         return write_invoice(key, self.chain, terms), preimage
 
+    def pay_path(self, *edges, first=None, **terms):
+        """Return a blinded path along edges. Without any it has only `first`, by default the first node."""
+        hops, base_msat, ppm = (
+            [(edges[-1].target if edges else first or self.first.node_id, {PATH_ID: b"id"})],
+            0,
+            0,
+        )
+        for edge in reversed(edges):
+            relay = edge.delta.to_bytes(2) + edge.ppm.to_bytes(4) + edge.base_msat.to_bytes(4).lstrip(b"\0")
+            hops.insert(0, (edge.source, {NEXT_SCID: edge.scid.to_bytes(8), RELAY: relay}))
+            base_msat += edge.base_msat - (-base_msat * edge.ppm // 10**6)
+            ppm += edge.ppm - (-ppm * edge.ppm // 10**6)
+        path, delta = blind(hops, scalar(number()))[0], FINAL_DELTA + 3 + sum(edge.delta for edge in edges)
+        return replace(
+            PayPath(path._replace(first=first or path.first), base_msat, ppm, delta, 1, 2**60), **terms
+        )
+
+    def expect(self, invoice, preimage):
+        """Have the end of any blinded path take the payment of an invoice."""
+        payable = read_payable(invoice, self.chain)
+        self.invoices[payable.payment_hash] = None, payable, preimage
+
+    def blinded_invoice(self, msat, now_s, paths=None):
+        """Return a BOLT 11 invoice with blinded paths, and its preimage."""
+        preimage, paths = fresh(), paths or [self.pay_path()]
+        invoice = offers.blinded_invoice(
+            msat, now_s=now_s, preimage=preimage, paths=paths, network=self.chain
+        )
+        self.expect(invoice, preimage)
+        return invoice, preimage
+
+    def offer_invoice(self, issuer, request, now_s, payee=None, paths=None, **more):
+        """Return an issuer's answer to a request. By default it has a path for each channel into `payee`."""
+        paths = paths or [self.pay_path(edge) for edge in self.edges.values() if edge.target == payee]
+        preimage, paths = fresh(), paths or [self.pay_path(first=payee)]
+        reply = issuer.answer(request, now_s=now_s, preimage=preimage, paths=paths, **more)
+        self.expect("lni1" + bolt11.bytes_words(reply), preimage)
+        return reply
+
     def route(self, add):
         """Carry an HTLC to its payee, and return the first node's updates that follow now."""
         key, onion, msat, expiry, secrets = self.first, add.onion, add.msat, add.expiry, ()
@@ -75,6 +124,9 @@ class Network:
                     wire.UpdateFailMalformedHtlc(add.channel_id, add.id, sha256(onion).digest(), fault.code)
                 ]
             records, secrets = dict(Reader(peeled.payload).records()), (*secrets, peeled.shared_secret)
+            if PATH_DATA in records:
+                arrival = Arrival(add, msat, secrets, is_hidden=peeled.inner is not None)
+                return self._route_blinded(key, records, peeled.inner, arrival, expiry)
             next_msat, next_expiry = (int.from_bytes(records[field]) for field in (AMOUNT, EXPIRY))
             if peeled.inner is None:
                 assert (next_msat, next_expiry) == (msat, expiry)
@@ -97,6 +149,35 @@ class Network:
                 updates += [wire.UpdateFulfillHtlc(add.channel_id, add.id, preimage) for add in adds]
         return updates
 
+    def _route_blinded(self, key, records, onion, arrival, expiry):
+        place, msat, payment_hash = (
+            Unblinded(key, records.pop(PATH_KEY)),
+            arrival.msat,
+            arrival.add.payment_hash,
+        )
+        while onion is not None:
+            assert records.keys() == {PATH_DATA}
+            data = place.read(records[PATH_DATA])
+            edge = self.edges[int.from_bytes(data[NEXT_SCID])]
+            msat, expiry = -((edge.base_msat - msat) * 10**6 // (10**6 + edge.ppm)), expiry - edge.delta
+            if edge.scid in self.broken or msat > self.liquidity.get(edge.scid, msat):
+                return [_failure(arrival, Code.INVALID_ONION_BLINDING)]
+            place = Unblinded(self.keys[edge.target], place.next_path_key(data))
+            _, payload, onion = peel(place.key, onion, payment_hash)
+            records = dict(Reader(payload).records())
+        assert records.keys() == {AMOUNT, EXPIRY, PATH_DATA, TOTAL} and PATH_ID in place.read(
+            records[PATH_DATA]
+        )
+        part_msat, least_expiry, total_msat = (
+            int.from_bytes(records[kind]) for kind in (AMOUNT, EXPIRY, TOTAL)
+        )
+        if msat < part_msat or expiry < least_expiry:
+            return [_failure(arrival, Code.INVALID_ONION_BLINDING)]
+        for preimage in filter(None, (issuer.preimages.get(payment_hash) for issuer in self.issuers)):
+            terms = InvoiceTerms(total_msat, payment_hash, b"", 0, 0)
+            self.invoices.setdefault(payment_hash, (None, terms, preimage))
+        return self._arrive(None, arrival._replace(msat=part_msat), b"", expiry)
+
     def _obstacle(self, node, edge, msat, fee_msat, delta):
         if edge is None or edge.source != node:
             return Code.UNKNOWN_NEXT_PEER
@@ -111,14 +192,16 @@ class Network:
     def _arrive(self, node, arrival, payment_data, expiry):
         payment_hash = arrival.add.payment_hash
         payee, terms, _ = self.invoices.get(payment_hash, (None, None, None))
-        is_known = payee == node and payment_data[:32] == terms.secret and payment_hash not in self.received
-        if not is_known or expiry < self.height + FINAL_DELTA:
+        is_known = terms and payee == node and payment_data[:32] == terms.secret
+        if not is_known or payment_hash in self.received or expiry < self.height + FINAL_DELTA:
             return [_failure(arrival, Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS, self.height.to_bytes(12))]
         self.held.setdefault(payment_hash, []).append(arrival)
         return [] if self.is_holding else self.release()
 
 
 def _failure(arrival, code, data=b""):
+    if arrival.is_hidden:
+        code, data = Code.INVALID_ONION_BLINDING, bytes(32)
     reason = seal_failure(arrival.secrets[-1], code, data)
     for secret in reversed(arrival.secrets[:-1]):
         reason = masked(b"ammag", secret, reason)

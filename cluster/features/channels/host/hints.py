@@ -44,6 +44,7 @@ class Hints:
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
+        wallet.peer_at = self._peer_at
         self._unstored: dict[bytes, _Heard] = {}
         self._needed = wallet.shelves.add("invoiced", _Needed)
         self.choose: Callable[[int], dict[bytes, int]] = lambda msat: {}
@@ -110,6 +111,11 @@ class Hints:
         if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
             self._shelf.drop(*closed)
             self._needed.drop(*closed)
+
+    def _peer_at(self, scid: int) -> bytes | None:
+        """Return the peer of our channel with this short id or alias."""
+        hints = ((key, heard.hint) for key, heard in (self._shelf.open | self._unstored).items())
+        return next((it.source for key, it in hints if scid in (it.scid, self._by_alias(key, it).scid)), None)
 
     def _by_alias(self, channel_id: bytes, hint: Hint) -> Hint:
         """Name the channel by the peer's alias, if it has one. Eclair forwards by no other id."""

@@ -66,6 +66,7 @@ class WalletParts:
     wants_upgrade: bool = False
     upgrade_awaits: Callable[[], tuple[str, ...]] = tuple
     would_pay: Callable[[], bool] = lambda: False
+    peer_at: Callable[[int], bytes | None] = lambda scid: None
     with_updates: Selection = field(default_factory=lambda: Selection(has_updates))
     on_failed: Callable[[bytes, Htlc, bytes, int], None] = lambda channel, htlc, reason, code: None
     """Gets a peer's reason or code for failing an HTLC of ours."""

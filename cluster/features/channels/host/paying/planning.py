@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
@@ -20,6 +22,7 @@ from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Qu
 from lightning.invoices import Payable, read_payable
 from lightning.log import fee_rates, queries
 from lightning.log.state import Channel, State
+from lightning.routing.blinded import located
 from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
 from lightning.routing.routes import Route
@@ -75,7 +78,10 @@ def payable_of(wallet: WalletParts, invoice: str) -> Payable:
         raise Refusal(
             PayTrouble.INVOICE, "it is one of this wallet's own invoices; give it to the payer instead"
         )
-    return payable
+    if not payable.paths or (key := wallet.context.key) is None:
+        return payable
+    paths = (located(way, wallet.context.graph, key, wallet.peer_at) for way in payable.paths)
+    return replace(payable, paths=tuple(paths))
 
 
 def check_unexpired(wallet: WalletParts, payable: Payable) -> None:
