@@ -50,7 +50,9 @@ from assent._orders import Payees, check_payees, completed, fee_of, intending_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
+from cluster.errors import UsageError
 from cluster.process.party import opened
+from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -345,6 +347,7 @@ class Wallet(WalletAccess):
         invoice: str,
         *,
         key: str,
+        amount_msat: int | None = None,
         via: Via | None = None,
         max_fee_msat: int | None = None,
         provider: str = "",
@@ -355,22 +358,36 @@ class Wallet(WalletAccess):
     ) -> InvoiceReceipt:
         """Pay a Lightning invoice through this wallet's channels if they can, and otherwise by a swap.
 
+        `invoice` may also be an offer, a Lightning address, an LNURL or a link with one. Those take `amount_msat`,
+        unless the payee fixes it. An offer needs a channel.
+
         `via` allows only one way, as do a cap on the routing fee and the URL of a swap `provider`. A swap takes at
         least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
         """
         check_type(str, invoice=invoice, provider=provider)
-        check_type(int, optional=True, max_fee_msat=max_fee_msat)
+        check_type(int, optional=True, max_fee_msat=max_fee_msat, amount_msat=amount_msat)
         way = way_of(via, provider, max_fee_msat)
         order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
-            command.bill = invoice_bill(order, invoice, network)
+            if names_source(invoice, skips_address=True):
+                from assent._client.lightning.sources import sourced_order
+
+                source = read_source(invoice, network)
+                order = sourced_order(command, order, source, amount_msat, via=way, max_fee_msat=max_fee_msat)
+            else:
+                command.bill, order = invoice_bill(order, invoice, network), order.with_link(invoice, network)
+            parsed = order.invoice or parse_invoice(invoice, network)
+            if not order.invoice and amount_msat not in (None, parsed.amount_msat):
+                raise UsageError(
+                    f"the invoice is for {parsed.amount_msat:_}msat; leave out amount_msat",
+                    code="amounts-differ",
+                )
             if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
-                by_channel = channel_order(order, invoice, network, max_fee_msat)
+                by_channel = order if order.invoice else channel_order(order, invoice, network, max_fee_msat)
                 if name := paying_wallet(command, by_channel, is_named=True, via=way):
                     with on_wallet(command, name, key=key) as holder:
                         return channel_receipt_of(pay_by_channel(holder, by_channel))
-            parsed, order = parse_invoice(invoice, network), order.with_link(invoice, network)
             return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
 
     def bump_fee(

@@ -14,12 +14,12 @@ _AMOUNT = re.compile(r"(?P<whole>[0-9]{0,16})(?:\.(?P<part>[0-9]{0,8})0*)?")
 _ESCAPES = re.compile(r"(?:%[0-9A-Fa-f]{2})+")
 _ADDRESS_KEYS = ("bc", "tb", "bcrt")
 _SINGLE_KEYS = ("amount", "label", "message")
-_KNOWN_KEYS = (*_ADDRESS_KEYS, *_SINGLE_KEYS, "lightning")
+_KNOWN_KEYS = (*_ADDRESS_KEYS, *_SINGLE_KEYS, "lightning", "lno")
 
 
 @dataclass(frozen=True, slots=True)
 class PaymentLink:
-    """The contents of a payment link. Its addresses and its invoice are not verified.
+    """The contents of a payment link. Its addresses, its invoice and its offer (BOLT 12) are not verified.
 
     Attributes:
         addresses: the alternatives for an on-chain payment, in the link's order.
@@ -34,6 +34,7 @@ class PaymentLink:
     invoice: str
     other_keys: frozenset[str]
     message: str = ""
+    offer: str = ""
 
 
 def is_link(text: str) -> bool:
@@ -59,6 +60,7 @@ def read_link(text: str) -> PaymentLink:
         invoice=first.get("lightning", ""),
         other_keys=frozenset(values).difference(_KNOWN_KEYS),
         message=first.get("message", ""),
+        offer=first.get("lno", ""),
     )
 
 

@@ -12,6 +12,7 @@ from cluster.errors import UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.inputs.sources import Source, linked_source
 from cluster.protocol.inputs.tables import Row, Table, TableError, read_table, words_of
 from policy.profile.wording import sats, shown
 from taproot import MAX_OUTPUTS, Invoice, Network
@@ -41,6 +42,7 @@ class Entry:
     name: str
     invoice: Invoice | None = None
     line: int = 0
+    source: Source | None = None
 
 
 def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:
@@ -208,6 +210,7 @@ class _BatchReader:
             row.cell(columns.name) or destination.label,
             destination.invoice,
             row.line,
+            linked_source(self.table.address(row), self.network),
         )
 
     def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:

@@ -124,7 +124,7 @@ class HistoryEntry(Struct, frozen=True):
         paid_sats = -self.sats - (self.fee_sats or 0)
         if first is None or paid_sats <= 0:  # it cancels the payment, or the coins stay in the wallet
             return replace(self, note=note)
-        payee = "a Lightning invoice" if kind == PaymentKind.INVOICE else first.name or first.address
+        payee = first.name or ("a Lightning invoice" if kind == PaymentKind.INVOICE else first.address)
         return replace(self, payee=payee or "a script", payees=count, paid_sats=paid_sats, note=note)
 
 

@@ -21,10 +21,12 @@ from cluster.protocol.inputs.destinations import (
     payee_name,
     read_destination,
 )
+from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
 from policy.profile.wording import sats, shown
 from taproot import Invoice, Network, least_sats, script_to_address
+from taproot.invoices import is_lightning
 from taproot.spend import MAX_MONEY_SATS
-from taproot.uri import is_link
+from taproot.uri import is_link, read_link
 
 __all__ = ["Payee", "PayeeList", "listed_payees", "read_payees", "uploaded_payees"]
 
@@ -41,17 +43,20 @@ class Payee:
     name: str = ""
     invoice: Invoice | None = field(default=None, compare=False)
     """The invoice that the payee's link offers besides the address."""
+    source: Source | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
 class PayeeList:
-    """What a user asked to pay: either on-chain payees or a Lightning invoice, with any warnings to show."""
+    """What a user asked to pay: on-chain payees, a Lightning invoice, or `msat` to a `source`, with warnings."""
 
     payees: tuple[Payee, ...] = ()
     invoice: str = ""
     warnings: tuple[str, ...] = ()
     places: Mapping[tuple[bytes, int], str] = field(default_factory=dict, compare=False)
     """Where each script and amount was first given, such as a file's name and line."""
+    source: Source | None = None
+    msat: int | None = None
 
 
 def read_payees(
@@ -65,13 +70,24 @@ def read_payees(
 ) -> PayeeList:
     """Parse `PAYEE AMOUNT PAYEE AMOUNT ...` and the CSV file `batch`. Raise UsageError if any of it is unclear.
 
-    A payee is an address, a `bitcoin:` link, an address's label or a Lightning invoice. An amount is written as
-    `0.005btc` or `0.005 BTC`, and is optional after a link that includes one.
+    A payee is an address, a `bitcoin:` link, an address's label, a Lightning invoice or a source of invoices. An amount
+    is written as `0.005btc` or `0.005 BTC`, and is optional after a link that includes one.
 
     Args:
         everything: all funds go to one payee, for whom no amount may be given.
-        prefer_invoice: pay a link's Lightning invoice, even if it also has an address.
+        prefer_invoice: pay a link's Lightning invoice or source, even if it also has an address.
     """
+    if arguments and _means_source(
+        arguments, network, labels, skips_address=prefer_invoice, everything=everything
+    ):
+        if batch or everything or len(arguments) > 1 + _amount_length(arguments[1:], labels):
+            raise UsageError(
+                "give an offer, a Lightning address or an LNURL with only its amount, and no other payee, --batch "
+                "or --all",
+                code="invoice-not-alone",
+            )
+        msat = 1000 * amount_sats(" ".join(arguments[1:]), "payee 1") if arguments[1:] else None
+        return PayeeList(source=read_source(arguments[0], network), msat=msat)
     if prefer_invoice or any(map(names_invoice, arguments)):
         if len(arguments) != 1 or batch or everything:
             raise UsageError(
@@ -82,8 +98,25 @@ def read_payees(
     listed, warnings = read_batch(batch, network) if batch else ([], [])
     entries = [*_typed_entries(arguments, network, labels), *listed]
     payees = _checked(entries, network, labels, everything=everything)
+    warnings += [
+        f"{name} is the label of a Bitcoin address, which is paid; for the Lightning address, write lightning:{name}"
+        for name in (shown(text, 100) for text in arguments if names_source(text))
+    ]
     places = {(entry.script, entry.sats or 0): entry.where for entry in reversed(entries)}
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
+
+
+def _means_source(
+    arguments: Sequence[str], network: Network, labels: Labels, *, skips_address: bool, everything: bool
+) -> bool:
+    """Return True if the first payee is a source, or a link whose amount only its source can take."""
+    text = arguments[0]
+    if len(arguments) == 1 and not everything and (source := linked_source(text, network)) and source.script:
+        skips_address |= bool(source.msat) and (read_link(text).sats or 0) < least_sats(source.script)
+    may_be_label = not (skips_address or is_lightning(text) or is_link(text)) and "@" in text
+    return names_source(text, skips_address=skips_address) and not (
+        may_be_label and labels.addresses_named(text)
+    )
 
 
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:
@@ -113,7 +146,8 @@ def _listed_entry(where: str, address: str, amount: int | None, name: str, netwo
             f"{where}: the amount must be above 0 and at most 21 million BTC", code="invalid-amount"
         )
     agreed = agreed_sats(where, {"the link": destination.sats, "`sats`": amount})
-    return Entry(where, destination.script, agreed, name or destination.label, destination.invoice)
+    name, source = name or destination.label, linked_source(address, network)
+    return Entry(where, destination.script, agreed, name, destination.invoice, source=source)
 
 
 def _checked(
@@ -130,6 +164,7 @@ def _checked(
             _sweep_sats(entry) if everything else _sats(entry),
             _name(entry, network, labels),
             entry.invoice,
+            entry.source,
         )
         for entry in entries
     )
@@ -139,13 +174,13 @@ def _typed_entries(arguments: Sequence[str], network: Network, labels: Labels) -
     rest, number = list(arguments), 0
     while rest:
         number += 1
-        where = f"payee {number}"
+        where, source = f"payee {number}", linked_source(rest[0], network)
         destination = _destination(rest.pop(0), network, labels, where)
         length = _amount_length(rest, labels)
         typed = amount_sats(" ".join(rest[:length]), where) if length else None
         del rest[:length]
         amount = agreed_sats(where, {"the link": destination.sats, "the command": typed})
-        yield Entry(where, destination.script, amount, destination.label, destination.invoice)
+        yield Entry(where, destination.script, amount, destination.label, destination.invoice, source=source)
 
 
 def _amount_length(arguments: Sequence[str], labels: Labels) -> int:

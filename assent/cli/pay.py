@@ -1,16 +1,17 @@
-"""`assent pay`: pay to addresses or to a Lightning invoice."""
+"""`assent pay`: pay to addresses or over Lightning."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import click
 
-from assent._client.channels.payments.choosing import Via, prefers_invoice
+from assent._client.channels.payments.choosing import Via
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
@@ -20,7 +21,7 @@ from assent._client.payments.unstored import invoice_bill, reading_bill
 from assent._client.signing.forbidden import name_row
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
+from assent.cli.lightning.paying import InvoiceOptions, choose_half, pay_over_lightning
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, read_with_names, unpaid_on_usage_error
@@ -32,6 +33,50 @@ from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import Network, OutPoint
 
 __all__ = ["pay"]
+
+
+@dataclass(frozen=True, slots=True)
+class _Typed:
+    """The command's arguments and options."""
+
+    payees: tuple[str, ...]
+    wallet: str
+    batch: Path | None
+    fee: str
+    within: int
+    everything: bool
+    coins: str
+    leaf: str
+    via: str | None
+    max_fee: str | None
+    provider: str
+    offline: bool
+    out: Path | None
+    expires: str | None
+    queue: bool
+    dry_run: bool
+    again: bool
+    key: str | None
+    note: str
+    replaces: str | None
+    intent: Path | None
+    sign_intent: bool
+    wait: str
+    yes: bool
+
+    def order(self) -> Order:
+        """Return the order, still without its payees."""
+        inputs, kind = _coins_of(self.coins), PaymentKind.SWEEP if self.everything else PaymentKind.PAY
+        terms = self.leaf, self.offline, self.again, self.key, self.note, self.replaces
+        order = Order(kind, (), fee_of(self.fee, self.within), b"", inputs, *terms)
+        order = replace(order, intent=intending_of(self.intent, signs=self.sign_intent))
+        return _waiting(order, self.expires, queue=self.queue)
+
+    def read(self, network: Network, labels: Labels) -> PayeeList:
+        """Parse the payees."""
+        read = partial(read_payees, batch=self.batch, everything=self.everything)
+        is_invoice = bool(self.provider or self.via) or self.max_fee is not None
+        return read(self.payees, network, labels, prefer_invoice=is_invoice)
 
 
 @click.command()
@@ -123,39 +168,13 @@ __all__ = ["pay"]
 @intent_options
 @wait_option
 @yes_option
-def pay(
-    call: Call,
-    *,
-    payees: tuple[str, ...],
-    wallet: str,
-    batch: Path | None,
-    fee: str,
-    within: int,
-    everything: bool,
-    coins: str,
-    leaf: str,
-    via: str | None,
-    max_fee: str | None,
-    provider: str,
-    offline: bool,
-    out: Path | None,
-    expires: str | None,
-    queue: bool,
-    dry_run: bool,
-    again: bool,
-    key: str | None,
-    note: str,
-    replaces: str | None,
-    intent: Path | None,
-    sign_intent: bool,
-    wait: str,
-    yes: bool,
-) -> None:
-    """Pay to one or more addresses, or pay a Lightning invoice.
+def pay(call: Call, **given: Any) -> None:
+    """Pay to one or more addresses, or pay a Lightning invoice, offer or address.
 
     PAYEE is an address, a bitcoin: URI, or a name from `assent label` or `assent policy allow`. AMOUNT needs its unit,
     BTC or sat. Give a Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and
-    otherwise by a swap.
+    otherwise by a swap. So is a Lightning address or an LNURL, but an offer (lno1...) needs a channel. These three take
+    an AMOUNT, unless the payee fixes it.
 
     Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
     `assent run` is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is
@@ -165,41 +184,44 @@ def pay(
     Examples:
       assent pay bc1q... 0.005 BTC
       assent pay alice 5,000 sat --key rent-2027-01 --note "January rent"
-      assent pay lnbc1...
+      assent pay name@example.com 500 sat
     """
+    typed = _Typed(**given)
     with unpaid_on_usage_error(may_be_paid=True):
-        wait_s = duration_s(wait, "--wait", zero=True)
-        inputs, kind = _coins_of(coins), PaymentKind.SWEEP if everything else PaymentKind.PAY
-        order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
-        order = _waiting(replace(order, intent=intending_of(intent, signs=sign_intent)), expires, queue=queue)
-        options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
-        if out is not None:
-            call, wait_s = _for_round_trip(call, order, out), 0
-    is_invoice = bool(provider or via) or max_fee is not None
-    read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=is_invoice)
+        wait_s, order = duration_s(typed.wait, "--wait", zero=True), typed.order()
+        options = InvoiceOptions.of(order, typed.wallet, typed.via, typed.provider, typed.max_fee)
+        if typed.out is not None:
+            call, wait_s = _for_round_trip(call, order, typed.out), 0
     if is_relayed(call):
         from assent.cli.money.relayed import pay_relayed
 
-        has_route = bool(provider) or options.via is Via.CHANNEL
-        pay_relayed(
-            call, wallet, order, read, payees, has_route=has_route, wait_s=wait_s, yes=yes, dry_run=dry_run
-        )
-        return
-    options = options.with_wallet(call, payees)
-    confirms, signs = not yes and not dry_run, sign_intent and not dry_run
+        has_route = bool(typed.provider) or options.via is Via.CHANNEL
+        relay = partial(pay_relayed, call, typed.wallet, order, typed.read, typed.payees)
+        relay(has_route=has_route, wait_s=wait_s, yes=typed.yes, dry_run=typed.dry_run)
+    else:
+        _pay_here(call, typed, order, options.with_wallet(call, typed.payees), wait_s)
+
+
+def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, wait_s: int) -> None:
+    confirms, signs = not typed.yes and not typed.dry_run, typed.sign_intent and not typed.dry_run
     with (
         paying(
-            call, options.wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs, key=key
+            call, options.wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs, key=typed.key
         ) as command,
         advising_on_intents(command, Role.PAY),
     ):
-        asked, order = _read_bill(call, command, order, read, payees, has_file=batch is not None)
-        is_link = len(order.outputs) == len(order.links) == 1
-        may_choose = batch is None and not (order.intent or order.life_ms or queue)
-        if may_choose and (way := prefers_invoice(command, order, is_named=bool(wallet))) is not None:
-            asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
-        with _as_for_an_address(order) if is_link else nullcontext():
-            _pay_asked(call, command, order, asked, options, out, dry_run=dry_run)
+        asked, order = _read_bill(call, command, order, typed)
+        for warning in asked.warnings:
+            call.output.talk(warning, Level.WARNING)
+        is_link = len(order.outputs) == 1 and bool(order.links or order.source)
+        with _as_for_an_address(order, is_link=is_link) if is_link or asked.source else nullcontext():
+            if is_link and typed.batch is None and not (order.intent or order.life_ms or order.may_queue):
+                asked, order, options = choose_half(command, asked, order, options)
+            if asked.payees:
+                with _naming_forbidden(asked):
+                    _pay_on_chain(call, command, order, typed.out, dry_run=typed.dry_run)
+            else:
+                pay_over_lightning(call, command, order, asked, options, dry_run=typed.dry_run)
 
 
 def _for_round_trip(call: Call, order: Order, folder: Path) -> Call:
@@ -210,19 +232,11 @@ def _for_round_trip(call: Call, order: Order, folder: Path) -> Call:
     return prepared(call, folder)
 
 
-def _read_bill(
-    call: Call,
-    command: PaymentCommand,
-    order: Order,
-    read: Callable[[Network, Labels], PayeeList],
-    typed: tuple[str, ...],
-    *,
-    has_file: bool,
-) -> tuple[PayeeList, Order]:
+def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed) -> tuple[PayeeList, Order]:
     """Read the payees, and tell `command` what it is to pay. Return them, and the order that pays them."""
-    network = command.wallet.book.wallet.network
+    network, typed, has_file = command.wallet.book.wallet.network, given.payees, given.batch is not None
     with reading_bill(order, typed, has_file=has_file):
-        asked = read_with_names(call, command, partial(read, network, command.wallet.labels), typed)
+        asked = read_with_names(call, command, partial(given.read, network, command.wallet.labels), typed)
         order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
     command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
     command.has_rows = has_file
@@ -230,10 +244,10 @@ def _read_bill(
 
 
 @contextmanager
-def _as_for_an_address(order: Order) -> Iterator[None]:
-    """Exit with code 11 if a link was paid by its invoice, since a script cannot know which half was chosen.
+def _as_for_an_address(order: Order, *, is_link: bool) -> Iterator[None]:
+    """Exit with code 11 if a link or a source was paid by an invoice, since the script did not choose that invoice.
 
-    If its invoice has failed, say how to pay its address.
+    If it has failed, say how to go on.
     """
     try:
         yield
@@ -241,7 +255,8 @@ def _as_for_an_address(order: Order) -> Iterator[None]:
         payment = error.facts.get("payment")
         if isinstance(payment, PaymentInfo) and payment.channel and payment.final and payment.reason:
             new_key = " with a new --key" if order.key else ""
-            error.args = (f"{error}; to pay the link's address instead, repeat this command{new_key}",)
+            purpose = "to pay the link's address instead" if is_link else "to try a new invoice"
+            error.args = (f"{error}; {purpose}, repeat this command{new_key}",)
         if error.code != "invoice-already-paid":
             raise
         paid = AlreadyPaid(str(error))
@@ -267,30 +282,6 @@ def _waiting(order: Order, expires: str | None, *, queue: bool) -> Order:
 
 def _coins_of(text: str) -> frozenset[OutPoint]:
     return frozenset(coin_of(coin.strip(), "--coins") for coin in text.split(",") if coin.strip())
-
-
-def _pay_asked(
-    call: Call,
-    command: PaymentCommand,
-    order: Order,
-    asked: PayeeList,
-    options: InvoiceOptions,
-    folder: Path | None,
-    *,
-    dry_run: bool,
-) -> None:
-    for warning in asked.warnings:
-        call.output.talk(warning, Level.WARNING)
-    if not asked.invoice:
-        with _naming_forbidden(asked):
-            _pay_on_chain(call, command, order, folder, dry_run=dry_run)
-    elif order.leaf or order.again or order.offline or order.life_ms or order.may_queue:
-        raise UsageError(
-            "give a Lightning invoice without --leaf, --offline, --again, --expires or --queue",
-            code="invoice-not-alone",
-        )
-    else:
-        pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)
 
 
 @contextmanager

@@ -108,7 +108,7 @@ class RowMaker:
         base = self._named(replace(base, status=status), payment)
         if payment.channel is not None:
             [payee] = payment.record.outputs
-            return [replace(base, address=node_text(payee.script), unpaid_sats=payee.sats)]
+            return [replace(base, address=node_text(payee.script), name=payee.name, unpaid_sats=payee.sats)]
         sweeps = (
             a.record.outputs for a in payment.paying if a.txid == txid and payment.record.kind in SWEEPING
         )
@@ -136,8 +136,8 @@ class RowMaker:
             excess = replace(row, kind=RowKind.OVERPAID, channel_msat=entry.overpaid_msat)
             return [row, excess] if entry.overpaid_msat else [row]
         approvers = tuple(said.node for said in payment.channel.verdicts if said.decision == "approve")
-        payee = node_text(payment.record.outputs[0].script)
-        return [replace(self._named(row, payment), address=payee, approvers=approvers)]
+        [payee], row = payment.record.outputs, self._named(row, payment)
+        return [replace(row, address=node_text(payee.script), name=payee.name, approvers=approvers)]
 
     def _members(self, payment: Payment) -> list[Payment]:
         """Return the members of a batch in the order of its outputs, or else only the payment itself."""

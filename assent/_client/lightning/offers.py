@@ -19,6 +19,7 @@ from cluster.io.walletdb.states import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 from taproot import Invoice
 from taproot.invoices import NotProven
+from taproot.swaps import check_swappable
 
 __all__ = ["check_payable", "check_same_invoice", "lockup_notes", "offer_for", "sync_swaps"]
 
@@ -48,8 +49,12 @@ def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
     Raises:
         Refused: coins were already sent for this invoice. The provider could take both payments and pay
             the invoice only once.
-        UsageError: the invoice has no amount, or expires within ten minutes.
+        UsageError: the invoice has blinded paths or no amount, or expires within ten minutes.
     """
+    try:
+        check_swappable(invoice)
+    except NotProven as error:
+        raise UsageError(str(error), code="invalid-invoice") from None
     for stored in wallet.swaps.of(invoice):
         offer = wallet.sync_swap(stored)
         state = wallet.swaps.state(offer)

@@ -42,7 +42,9 @@ class InvoicePayment:
         order = replace(
             self.order, reference=invoice.payment_hash, expires_ms=invoice.expires_s * 1000, swapped=invoice
         )
-        return InvoicePlanner(wallet, order, invoice=invoice, provider=self.provider)
+        return InvoicePlanner(
+            wallet, replace(order, invoice=None, outputs=()), invoice=invoice, provider=self.provider
+        )
 
 
 @dataclass(frozen=True, slots=True)

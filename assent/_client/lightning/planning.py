@@ -92,7 +92,9 @@ class InvoicePlanner(PaymentPlanner):
             self._check_not_expired_when_signed(replaced)
         if self._offer is None:
             self._offer = offer_for(self.wallet, self.invoice, self.provider)
-        return replace(self.order, outputs=(output_of(self._offer.script, self._offer.sats),))
+        return replace(
+            self.order, outputs=(output_of(self._offer.script, self._offer.sats, self.order.source_name),)
+        )
 
     def _check_not_expired_when_signed(self, replaced: Payment) -> None:
         """Raise ChainError if the invoice expired between the signing of its lockup and the broadcast."""

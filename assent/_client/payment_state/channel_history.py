@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
+from assent._client.payment_state.sources import source_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
 
@@ -33,6 +34,7 @@ class LightningEntry(Struct, frozen=True):
         payment: the id of an outgoing payment.
         preimage: the receipt; None only for HTLCs that were lost in a closed channel.
         overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
+        source: the Lightning address, LNURL or offer that was paid, if any.
     """
 
     time: int
@@ -44,6 +46,7 @@ class LightningEntry(Struct, frozen=True):
     note: str
     preimage: str | None
     overpaid_msat: int = 0
+    source: str | None = None
 
 
 class Movement(NamedTuple):
@@ -86,4 +89,5 @@ def _sent(payment: Payment, moved_ms: int) -> LightningEntry:
         key=record.key or None,
         note=record.note or channel.order.description,
         preimage=channel.preimage.hex() or None,
+        source=source_name(record),
     )

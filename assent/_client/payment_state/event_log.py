@@ -83,6 +83,7 @@ class EventPayment(Struct, frozen=True):
         request_id: the open signing request, if any.
         approval: set only in `payment.approval`.
         preimage, fee_msat: the receipt and the routing fee of a payment through channels, once they are known.
+        source: the Lightning address, LNURL or offer that was asked for the invoice, if any.
     """
 
     id: str
@@ -97,6 +98,7 @@ class EventPayment(Struct, frozen=True):
     approval: EventApproval | None = None
     preimage: str | None = None
     fee_msat: int | None = None
+    source: str | None = None
 
 
 class EventDeposit(Struct, frozen=True):

@@ -12,6 +12,7 @@ from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_a
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
+from assent._client.payment_state.sources import SOURCE_TABLE, index_source
 from cluster.io.walletdb.labels import index_label, mark_labels_unrecorded
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, Request
@@ -93,6 +94,7 @@ TABLES = (
     + _SWAP_PSBTS
     + ADDRESS_KEY_TABLE
     + LINK_TABLE
+    + SOURCE_TABLE
     + INTENT_TABLE
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
@@ -101,7 +103,7 @@ TABLES = (
 
 _REBUILT = (
     *("channel_account", "side_record", "untold_booking"),
-    *("payment_log", "payment_record", "payment_attempt", "payment_request"),
+    *("payment_log", "payment_record", "payment_attempt", "payment_request", "payment_source"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *(
         "channel_payment",
@@ -217,6 +219,7 @@ def _index_payment(db: Connection, entry: PaymentRecord, body: bytes, *, is_rest
         " VALUES (?, ?, ?, ?, ?, ?)",
         (entry.id, entry.key, outputs, entry.replaces, body, is_restored),
     )
+    index_source(db, entry)
     if entry.replaces:
         db.execute("UPDATE payment_record SET is_replaced = 1 WHERE id = ?", (entry.replaces,))
 

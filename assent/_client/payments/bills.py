@@ -1,16 +1,17 @@
-"""Answers which payment a key, an invoice, a link or a list of payees means, in all wallets of a client."""
+"""Answers which payment a key, an invoice, a link, a source or a list of payees means, in all wallets of a client."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from itertools import chain
+from itertools import chain, islice
 
 from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.links import linked_hashes, paying_address, paying_hash
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment, fingerprint
+from assent._client.payment_state.sources import paying_source, source_name, source_of
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
@@ -28,6 +29,7 @@ class Match(Enum):
     INVOICE = auto()
     """An invoice, or a link that has one."""
     PAYEES = auto()
+    """The addresses or the source of invoices, and the amounts."""
     RETRY = auto()
     """The order names the payment, or one that it retries, in `replaces`."""
 
@@ -44,7 +46,10 @@ class Earlier:
 
     @property
     def is_live(self) -> bool:
-        """True if the payment has paid, or still can."""
+        """True if the payment has paid, or still can. Only a proven failure lets a source issue another invoice."""
+        channel = self.payment.channel
+        if channel is not None and channel.is_unproven and source_name(self.payment.record):
+            return True
         return self.state.has_paid(self.payment) or not self.state.is_final(self.payment)
 
     @property
@@ -71,8 +76,10 @@ def earlier_payment(wallets: AllWallets, order: Order, rivals: Collection[bytes]
     if keyed is not None and keyed.payment.id not in rivals:
         return keyed
     candidates = chain(_by_invoice(wallets, order), _by_retry(wallets, order))
-    if order.key is None and order.replaces is None:
-        candidates = chain(candidates, _by_payees(wallets, order), _by_other_half(wallets, order))
+    if (order.key is None or order.is_key_random) and order.replaces is None:
+        equal = chain(_by_source(wallets, order), _by_payees(wallets, order), _by_other_half(wallets, order))
+        # The payee chooses a fetched invoice, so its hash does not tell which bill the user means.
+        candidates = chain(equal, candidates) if order.source_name else chain(candidates, equal)
     return next((each for each in candidates if each.is_live and each.payment.id not in rivals), None)
 
 
@@ -115,7 +122,9 @@ def _by_key(wallets: AllWallets, order: Order, key: str) -> Earlier | None:
     reused = None
     for name, payment_id in wallets.with_key(key):
         [keyed] = _loaded(wallets, name, [payment_id], Match.KEY)
-        if keyed.payment.fingerprint == order.fingerprint or _is_other_half(wallets, keyed, order):
+        is_equal = keyed.payment.fingerprint == order.fingerprint or _is_other_half(wallets, keyed, order)
+        has_source = order.source is not None and order.source.means(source_of(keyed.payment.record))
+        if has_source or (is_equal and not order.source_name):
             return keyed
         reused = reused or replace(keyed, match=Match.ONLY_KEY)
     return reused
@@ -182,6 +191,24 @@ def _next_retry(wallets: AllWallets, payment_id: bytes) -> tuple[str, bytes] | N
     return next(((name, later) for name, ledger in wallets if (later := retry_of(ledger, payment_id))), None)
 
 
+def _by_source(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    """Apply the rules for equal payments to a source and an amount, in all wallets."""
+    if order.source is None:
+        return
+    live = list[Earlier]()
+    for name, ledger in wallets:
+        equal = _loaded(wallets, name, paying_source(ledger.book, order.source), Match.PAYEES)
+        live += islice((each for each in equal if each.is_live), 1)
+    if (newest := max(live, key=lambda each: each.payment.record.at_ms, default=None)) is None:
+        return
+    if (channel := newest.payment.channel) is None:
+        is_meant = is_repeated(newest.state, newest.payment, order)
+    else:
+        is_meant = not (order.again and (channel.preimage or channel.is_unproven))
+    if is_meant:
+        yield newest
+
+
 def _by_payees(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
     """Apply the rules for equal payments as if a wallet and its successors were one."""
     if order.kind is not PaymentKind.PAY or not wallets.joined_by_moves:
@@ -211,6 +238,8 @@ def _by_other_half(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
     """
     is_invoice = order.kind is PaymentKind.INVOICE
     outputs = [output_of(link.script, link.sats) for link in order.links] if is_invoice else order.outputs
+    if (source := order.source) is not None and source.name and source.script:
+        outputs = [output_of(source.script, -(-source.msat // 1000))]
     if len(outputs) != 1 or order.again:
         return
     for name, ledger in wallets:

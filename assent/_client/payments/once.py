@@ -31,6 +31,12 @@ def checked_repeat(
 ) -> Repeat:
     """Return how an order relates to its wallet's payments. Raise as `check_unpaid` does if it repeats none."""
     ledger = wallets[wallets.here]
+    # Another command may have stored another invoice for this bill, or this invoice for another bill.
+    earlier = bills.earlier_payment(wallets, order) if order.source_name else None
+    if earlier is not None and not (
+        earlier.match in (Match.KEY, Match.PAYEES) and earlier.payment.fingerprint == order.fingerprint
+    ):
+        raise _refusal(wallets, earlier, order)
     is_known = order.key is not None and ledger.index.with_key(order.key) is not None
     elsewhere = None if is_known else bills.retried_elsewhere(wallets, order)
     retried_id = b""
@@ -79,6 +85,8 @@ def _check_no_swap(wallets: AllWallets, order: Order, invoice: Invoice) -> None:
         is_planned_here = order.swapped is not None and name == wallets.here  # see `check_payable`
         for offer in () if is_planned_here else ledger.swaps.of(invoice):
             if (state := ledger.swaps.state(offer)) not in (SwapState.OFFERED, SwapState.REFUNDED):
+                if order.source_name:
+                    raise _used_hash()
                 text = f"this invoice is {state} already; see `assent swap show {offer.id} --wallet {name}`"
                 raise _for_order(_invoice_taken(text, is_paid=state is SwapState.PAID), order)
 
@@ -87,12 +95,23 @@ def _refusal(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterErro
     state, payment = earlier.state, earlier.payment
     if earlier.match is Match.ONLY_KEY:
         return key_reused(payment, earlier.wallet)
+    if earlier.match is Match.INVOICE and order.source_name:
+        return _used_hash()
     has_invoice = earlier.match is Match.INVOICE or PaymentKind.INVOICE in (order.kind, payment.record.kind)
     if not earlier.is_live or (has_invoice and earlier.match is not Match.PAYEES):
         is_barred = wallets[earlier.wallet].refused.bar_retry(state, payment)
         return _for_order(other_way(earlier, needs_frozen_coin=is_barred), order)
     error, outcome = _same_payees(earlier)
     error.facts = {"payment": stored_info(wallets[earlier.wallet], state, payment), "outcome": outcome}
+    return error
+
+
+def _used_hash() -> ClusterError:
+    text = (
+        "the payee sent an invoice with the hash of another payment, so nothing was paid now; tell the payee"
+    )
+    error = Refused(text, code="payment-hash-reused")
+    error.facts = {"outcome": Outcome.NOT_PAID}
     return error
 
 

@@ -9,9 +9,11 @@ from dataclasses import dataclass, field, replace
 from assent._client.fees import Fee
 from assent._client.payees import Payee
 from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
+from assent._client.payment_state.sources import SourceBill
 from cluster.errors import UsageError
-from cluster.protocol.inputs.destinations import read_destination
-from cluster.protocol.messages.tails import FRONT_END, PAYMENT_LIFE, TAIL_REVISION
+from cluster.protocol.inputs.destinations import parse_invoice, read_destination
+from cluster.protocol.inputs.sources import Source, linked_source
+from cluster.protocol.messages.tails import FRONT_END, PAYMENT_LIFE, PAYMENT_SOURCE, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
 from cluster.protocol.records.payments import (
     MAX_KEY_CHARS,
@@ -75,6 +77,8 @@ class Order:
         life_ms: how long it may wait for its signature, or None for the usual deadline.
         may_queue: if only waiting payments keep it from its coins, it is queued behind them.
         front_end: `dashboard` or `python`, if that and not a terminal asks on this device.
+        source: the offer, Lightning address or LNURL that the order pays, or that its only link also names.
+        is_key_random: the key only names one confirmation, so an equal payment to the source is still a repeat.
     """
 
     kind: PaymentKind
@@ -101,6 +105,8 @@ class Order:
     life_ms: int | None = None
     may_queue: bool = False
     front_end: str = ""
+    source: SourceBill | None = None
+    is_key_random: bool = False
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -122,6 +128,11 @@ class Order:
         return self.kind is PaymentKind.PAY and not (self.coins or self.leaf or self.offline)
 
     @property
+    def source_name(self) -> str:
+        """The name of the source from which the order's invoice is fetched, or "" for any other order."""
+        return "" if self.source is None else self.source.name
+
+    @property
     def fingerprint(self) -> bytes:
         """The hash that this order shares with equal payments."""
         return fingerprint(self.kind, self.outputs, self.reference)
@@ -139,15 +150,23 @@ class Order:
             raise UsageError(
                 "two links have the same Lightning invoice; give it once", code="invalid-payment"
             )
-        return replace(self, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), links=links)
+        order = self.beside(payees[0].source, 1000 * payees[0].sats) if len(payees) == 1 else self
+        return replace(order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), links=links)
+
+    def beside(self, source: Source | None, msat: int) -> Order:
+        """Return the order for the address or the invoice of a link that may also have a source."""
+        return replace(self, source=SourceBill(source.id, msat, source.script)) if source and msat else self
 
     def with_link(self, text: str, network: Network) -> Order:
         """Return the order for the invoice in `text`, with the other half if that is a link with a valid address."""
+        order = self
         with suppress(UsageError):
+            if (source := linked_source(text, network)) is not None:
+                order = self.beside(source, parse_invoice(text, network).amount_msat)
             place = read_destination(text, network, "the link")
             if place.invoice is not None:
-                return replace(self, links=(Link(place.script, place.invoice.amount_sats, place.invoice),))
-        return self
+                return replace(order, links=(Link(place.script, place.invoice.amount_sats, place.invoice),))
+        return order
 
     def link_records(self, payment: PaymentRecord) -> list[PaymentLinkRecord]:
         """Return the records to store with a new payment. An output of less than an invoice does not settle it."""
@@ -177,6 +196,8 @@ class Order:
             deadline_ms=deadline_ms,
             is_named_retry=self.replaces is not None,
         )
+        if self.source is not None:
+            record = PAYMENT_SOURCE.put(record, self.source[:4], [TAIL_REVISION])
         if self.life_ms is not None:
             record = PAYMENT_LIFE.put(record, self.life_ms, [TAIL_REVISION])
         return FRONT_END.put(record, self.front_end, [TAIL_REVISION]) if self.front_end else record

@@ -13,6 +13,7 @@ from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
+from assent._client.payment_state.sources import source_name
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
     NEEDS_INTENT,
@@ -121,6 +122,7 @@ class PaymentInfo(Struct, frozen=True):
         channel: set for an invoice that is paid through channels. It has no transaction, and is `broadcast` while
             its HTLCs are on their way and `confirmed` once `invoice` has the preimage.
         front_end: `dashboard` or `python` if `origin` is `terminal` and that asked; otherwise empty.
+        source: the Lightning address, the host of the LNURL or the `offer:ID` that was asked for the invoice.
     """
 
     id: str
@@ -151,6 +153,7 @@ class PaymentInfo(Struct, frozen=True):
     retried_by: str | None = None
     channel: ChannelPayment | None = None
     front_end: str = ""
+    source: str | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -234,6 +237,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         number=None if request is None else request_number(request.id),
         invoice=None if stage is None else _invoice_progress(payment, stage),
         batch=payment.batch_id.hex() or None,
+        source=source_name(record),
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
     )
@@ -260,7 +264,7 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         confirmations=0,
         txid=None,
         summary=describe(payment, ledger.book.wallet.network),
-        outputs=(OutputInfo(payee, record.outputs[0].sats, ""),),
+        outputs=(OutputInfo(payee, record.outputs[0].sats, record.outputs[0].name),),
         note=record.note,
         origin=record.origin,
         device=record.device,
@@ -274,6 +278,7 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         number=request_number(request_id) if request_id else None,
         invoice=_invoice_progress(payment, channel_stage(channel)),
         retried_by=None if retry is None else retry.hex(),
+        source=source_name(record),
         channel=ChannelPayment(
             order.invoice, payee, order.description, order.amount_msat, order.max_fee_msat, channel.fee_msat
         ),

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
+from assent._client.payment_state.sources import source_name
 from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
@@ -13,6 +14,7 @@ from policy.explaining.prose_words import counted
 from policy.judging.tags import OWNER_NO
 from policy.profile.wording import sats
 from taproot import Network, script_to_address
+from taproot.spend import offer_of
 
 __all__ = [
     "NEEDS_INTENT",
@@ -68,10 +70,11 @@ _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTL
 def describe(payment: Payment, network: Network) -> str:
     """Return what a payment does, such as "5_000sat to 3 payees: Acme (bc1q...) and 2 more"."""
     record = payment.record
+    purpose = f"to {one_line(name)}" if (name := source_name(record)) else "for a Lightning invoice"
     if payment.channel is not None:
-        return f"{msats(payment.channel.order.amount_msat)} for a Lightning invoice"
+        return f"{msats(payment.channel.order.amount_msat)} {purpose}"
     if record.kind is PaymentKind.INVOICE and record.outputs:
-        return f"{sats(record.outputs[0].sats)} for a Lightning invoice"
+        return f"{sats(record.outputs[0].sats)} {purpose}"
     if record.kind in _NOUNS or not record.outputs:
         return _NOUNS.get(record.kind, "transfer within the wallet")
     if (count := len(payment.members)) > 0:
@@ -144,8 +147,8 @@ def msats(amount_msat: int) -> str:
 
 
 def node_text(payee: bytes) -> str:
-    """Return the pseudo-script of a Lightning node as `node:KEY`."""
-    return f"node:{payee[1:].hex()}"
+    """Return the pseudo-script of a Lightning node as `node:KEY`, and that of an offer as `offer:ID`."""
+    return f"offer:{offer_of(payee).hex()}" if offer_of(payee) else f"node:{payee[1:].hex()}"
 
 
 def explain_stage(payment: Payment, stage: InvoiceStage | None) -> str:

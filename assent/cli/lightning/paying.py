@@ -1,4 +1,4 @@
-"""`assent pay INVOICE`: chooses between a channel and a swap, pays, and prints the receipt."""
+"""`assent pay` over Lightning: chooses between a channel and a swap, pays, and prints the receipt."""
 
 from __future__ import annotations
 
@@ -7,12 +7,19 @@ from dataclasses import dataclass, replace
 
 from msgspec.structs import asdict
 
-from assent._client.channels.payments.choosing import Via, has_channel_wallet, paying_wallet, quote
+from assent._client.channels.payments.choosing import (
+    Via,
+    has_channel_wallet,
+    paying_wallet,
+    prefers_invoice,
+    quote,
+)
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
+from assent._client.payees import PayeeList
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import on_wallet, synced_earlier
 from assent._client.payments.order import Order
@@ -21,14 +28,16 @@ from assent._client.payments.wording import msats
 from assent.cli.call import Call
 from assent.cli.channel_wallets import only_payer
 from assent.cli.lightning.swap_view import swap_facts
+from assent.cli.money.paying import unpaid_on_usage_error
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.destinations import names_invoice
+from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.records.payments import PaymentKind
 
-__all__ = ["InvoiceOptions", "pay_an_invoice"]
+__all__ = ["InvoiceOptions", "choose_half", "pay_over_lightning"]
 
 _ZERO = ("0", "0sat", "0 sat")
 
@@ -65,25 +74,66 @@ class InvoiceOptions:
 
     def with_wallet(self, call: Call, payees: Sequence[str]) -> InvoiceOptions:
         """Name the channel wallet if an invoice is to be paid, and there is no default wallet for a swap."""
-        is_open = not self.wallet and self.via is not Via.SWAP and any(map(names_invoice, payees))
+        is_lightning = any(names_invoice(text) or names_source(text) for text in payees)
+        is_open = not self.wallet and self.via is not Via.SWAP and is_lightning
         name = only_payer(call) if is_open else ""
         return replace(self, wallet=name, via=Via.CHANNEL) if name else self
 
 
-def pay_an_invoice(
-    call: Call, command: PaymentCommand, order: Order, text: str, options: InvoiceOptions, *, dry_run: bool
+def choose_half(
+    command: PaymentCommand, asked: PayeeList, order: Order, options: InvoiceOptions
+) -> tuple[PayeeList, Order, InvoiceOptions]:
+    """Return the arguments as they are to pay a link's address, or changed to pay its offer or its invoice."""
+    if (source := asked.payees[0].source) is not None:
+        from assent._client.lightning.sources import preferred_offer
+
+        if fetched := preferred_offer(command, order, source, is_named=bool(options.wallet)):
+            return PayeeList(), fetched, replace(options, via=None)
+    if (way := prefers_invoice(command, order, is_named=bool(options.wallet))) is not None:
+        return PayeeList(invoice=order.links[0].invoice.text), order, replace(options, via=way)
+    return asked, order, options
+
+
+def pay_over_lightning(
+    call: Call,
+    command: PaymentCommand,
+    order: Order,
+    asked: PayeeList,
+    options: InvoiceOptions,
+    *,
+    dry_run: bool,
 ) -> None:
-    """Pay an invoice through channels if they can, and otherwise by a swap."""
-    network, order = command.wallet.book.wallet.network, replace(order, kind=PaymentKind.INVOICE, outputs=())
-    if options.via is Via.CHANNEL or (options.via is None and has_channel_wallet(command.wallet)):
-        ordered = channel_order(order, text, network, options.max_fee_msat)
-        if name := paying_wallet(command, ordered, is_named=bool(options.wallet), via=options.via):
+    """Pay the invoice or the source of `asked`, or else the order's own invoice: through channels, or by a swap."""
+    _check_options(order, asked)
+    network, via, cap_msat = command.wallet.book.wallet.network, options.via, options.max_fee_msat
+    order, is_named = replace(order, kind=PaymentKind.INVOICE), bool(options.wallet)
+    if asked.source is not None:
+        from assent._client.lightning.sources import sourced_order
+
+        order = sourced_order(
+            command, order, asked.source, asked.msat, is_named=is_named, via=via, max_fee_msat=cap_msat
+        )
+    if via is Via.CHANNEL or (via is None and has_channel_wallet(command.wallet)):
+        ordered = order if order.invoice else channel_order(order, asked.invoice, network, cap_msat)
+        if name := paying_wallet(command, ordered, is_named=is_named, via=via):
             with on_wallet(command, name, key=order.key) as moved:
                 _by_channel(call, moved, ordered, dry_run=dry_run)
             return
-    _by_swap(
-        call, command, InvoicePayment(parse_invoice(text, network), order, options.provider), dry_run=dry_run
-    )
+    invoice = order.invoice or parse_invoice(asked.invoice, network)
+    _by_swap(call, command, InvoicePayment(invoice, order, options.provider), dry_run=dry_run)
+
+
+def _check_options(order: Order, asked: PayeeList) -> None:
+    is_for_chain = order.leaf or order.offline or order.life_ms or order.may_queue
+    if asked.invoice and (is_for_chain or order.again):
+        raise UsageError(
+            "give a Lightning invoice without --leaf, --offline, --again, --expires or --queue",
+            code="invoice-not-alone",
+        )
+    if asked.source and (is_for_chain or order.replaces is not None):
+        with unpaid_on_usage_error(may_be_paid=True):
+            text = f"pay {asked.source.name} without --leaf, --offline, --replaces, --expires or --queue"
+            raise UsageError(text, code="invoice-not-alone")
 
 
 def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:

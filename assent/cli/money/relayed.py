@@ -84,6 +84,9 @@ def pay_relayed(
     with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
         service = command.service
         asked = _read_with_names(service, read, typed)
+        if asked.source is not None:
+            where = client_device(service.node.datadir)
+            raise ConfigError(f"to pay {asked.source.name}, run this command on {where}", code="wrong-role")
         _check_options(service, order, has_route=has_route)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)

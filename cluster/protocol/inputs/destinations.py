@@ -19,6 +19,7 @@ __all__ = [
     "parse_invoice",
     "looks_like_payee",
     "names_invoice",
+    "parse_link",
     "payee_name",
     "read_destination",
     "read_policy_payee",
@@ -34,7 +35,6 @@ _MAX_NAME_CHARS = 255
 _ASK = "ask the payee for an ordinary Bitcoin address or a Lightning invoice"
 _UNSUPPORTED_KEYS = {
     "sp": "a silent payment address (BIP 352)",
-    "lno": "a Lightning offer (BOLT 12)",
     "r": "a payment request URL (BIP 72)",
 }
 
@@ -73,13 +73,17 @@ def parse_invoice(text: str, network: Network | None) -> Invoice:
 
     With `network` None, an invoice of any network is accepted.
     """
-    link = _link(text, "the payment link") if is_link(text) else None
+    link = parse_link(text, "the payment link") if is_link(text) else None
     if link is not None and not link.invoice:
         raise UsageError("the link has no Lightning invoice; pay its address instead", code="invalid-invoice")
     try:
         invoice = read_invoice(text if link is None else link.invoice, network)
     except NotProven as error:
         raise UsageError(str(error), code="invalid-invoice") from None
+    if invoice.offer_id:  # it answers somebody's request, and would pay for that purchase
+        raise UsageError(
+            "this invoice was issued for an offer; pay the offer (lno1…)", code="invalid-invoice"
+        )
     if link is not None:
         agreed_sats("the payment link", {"the link": link.sats, "its invoice": invoice.amount_sats or None})
     return invoice
@@ -89,7 +93,7 @@ def read_destination(text: str, network: Network, where: str) -> Destination:
     """Parse an address or a `bitcoin:` link for an on-chain payment. `where` names it in a UsageError."""
     if not is_link(text):
         return Destination(_script(text.strip(), network, where))
-    link = _link(text, where)
+    link = parse_link(text, where)
     if not link.addresses:
         raise UsageError(f"{where}: {_without_address(link)}", code="invalid-payment-link")
     # Every alternative must be valid, so that a damaged link is not paid.
@@ -117,7 +121,8 @@ def read_policy_payee(text: str, network: Network, where: str) -> Destination:
         raise UsageError(f"{where}: {error}", code="invalid-address") from None
 
 
-def _link(text: str, where: str) -> PaymentLink:
+def parse_link(text: str, where: str) -> PaymentLink:
+    """Parse a `bitcoin:` link. `where` names it in a UsageError."""
     try:
         return read_link(text)
     except ValueError as error:
@@ -127,8 +132,8 @@ def _link(text: str, where: str) -> PaymentLink:
 
 
 def _without_address(link: PaymentLink) -> str:
-    if link.invoice:
-        return "the link has only a Lightning invoice; pay it by itself"
+    if link.invoice or link.offer:
+        return f"the link has only a Lightning {'invoice' if link.invoice else 'offer'}; pay it by itself"
     offered = [kind for key, kind in _UNSUPPORTED_KEYS.items() if key in link.other_keys]
     if offered:
         return f"the link has only {' and '.join(offered)}, which this wallet cannot pay; {_ASK}"
@@ -151,7 +156,7 @@ def _address_problem(text: str, network: Network) -> str:
     if _SILENT_PAYMENT.fullmatch(text):
         return f"`{text[:16]}…` is a silent payment address (BIP 352), which this wallet cannot pay; {_ASK}"
     if _LIGHTNING_ADDRESS.fullmatch(text):
-        return f"{quoted} is a Lightning address or a BIP 353 name, which this wallet cannot pay; {_ASK}"
+        return f"{quoted} is a Lightning address, not a Bitcoin address; pay it by itself, like an invoice"
     if is_lightning(text):
         return f"`{shown(text, 16)}` is for Lightning, not an address; pay an invoice by itself"
     for other in Network:

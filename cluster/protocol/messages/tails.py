@@ -109,6 +109,10 @@ DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)
 
 FUNDING_OVERDUE = Field(111, "PaymentRecord", "overdue_height", int)
 
+PAYMENT_SOURCE: Field[tuple[bytes, int, bytes, bool]] = Field(
+    181, "PaymentRecord", "source", tuple[bytes, int, bytes, bool]
+)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -126,6 +130,7 @@ FIELDS: tuple[Field[Any], ...] = (
     INVOICE_TOKEN,
     DESCRIPTION_HASH,
     FUNDING_OVERDUE,
+    PAYMENT_SOURCE,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

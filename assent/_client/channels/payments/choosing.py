@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import time
+from collections.abc import Iterable
 from enum import StrEnum
 
 from msgspec import Struct
@@ -32,7 +33,16 @@ from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, Pe
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["ChannelQuote", "Via", "has_channel_wallet", "paying_wallet", "prefers_invoice", "quote"]
+__all__ = [
+    "ChannelQuote",
+    "Via",
+    "channel_wallets",
+    "first_able",
+    "has_channel_wallet",
+    "paying_wallet",
+    "prefers_invoice",
+    "quote",
+]
 
 
 class Via(StrEnum):
@@ -52,6 +62,7 @@ class ChannelQuote(Struct, frozen=True):
     fee_msat: int
     max_fee_msat: int
     parts: int
+    source: str | None = None
 
 
 def quote(command: PaymentCommand, order: Order) -> ChannelQuote:
@@ -69,6 +80,15 @@ def has_channel_wallet(wallet: SyncedWallet) -> bool:
     return bool(channel_wallet_ids(wallet.ledger.client_wallets()))
 
 
+def channel_wallets(wallet: SyncedWallet, *, is_named: bool, is_needed: bool = False) -> dict[str, Wallet]:
+    """Return the channel wallets that may pay for `wallet`, by name. Raise ConfigError if one is needed in vain."""
+    book, own = wallet.ledger.client_wallets(), wallet.known.wallet.charter.name
+    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
+    if is_needed and not names:
+        raise _no_channel_wallet(own if is_named else "")
+    return {name: KnownWallet.of(wallet_of(book, name)).wallet for name in names}
+
+
 def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via: Via | None) -> str | None:
     """Return the name of the channel wallet that pays an invoice, or None if `command.wallet` pays it by a swap.
 
@@ -78,12 +98,9 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     """
     if via is Via.SWAP:
         return None
-    wallet, own = command.wallet, command.wallet.known.wallet.charter.name
-    book = wallet.ledger.client_wallets()
-    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
-    must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None
-    if not names and must_use_channel:
-        raise _no_channel_wallet(own if is_named else "")
+    wallet = command.wallet
+    must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None or invoice_of(order).is_blinded
+    names = channel_wallets(wallet, is_named=is_named, is_needed=must_use_channel)
     if not names:
         return None
     earlier = synced_earlier(wallet, order)
@@ -96,14 +113,9 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
         with all_wallets(wallet.ledger) as wallets:  # what is known of an invoice comes before its expiry
             check_unpaid(wallets, order)
     if must_use_channel and len(names) == 1:
-        return names[0]
+        return next(iter(names))
     is_only_way = must_use_channel or not wallet.swaps.last_provider()
-    able, reason = _first_able(
-        command,
-        order,
-        [KnownWallet.of(wallet_of(book, name)).wallet for name in names],
-        is_only_way=is_only_way,
-    )
+    able, reason = first_able(command, order, names.values(), is_only_way=is_only_way)
     if reason is not None and is_only_way:
         raise reason
     if reason is not None:
@@ -124,8 +136,7 @@ def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) ->
     if not is_plain or link.sats != link.invoice.amount_sats:
         return None
     by_channel = channel_order(order, link.invoice.text, wallet.book.wallet.network)
-    book, own = wallet.ledger.client_wallets(), wallet.known.wallet.charter.name
-    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
+    names = channel_wallets(wallet, is_named=is_named)
     if (earlier := synced_earlier(wallet, by_channel)) is not None:
         if earlier.payment.channel is not None:
             return Via.CHANNEL if earlier.wallet in names else None
@@ -140,15 +151,15 @@ def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) ->
             AddressChosen("an earlier payment of this invoice has failed (--via channel tries again)")
         )
         return None
-    _, reason = _first_able(command, by_channel, [KnownWallet.of(wallet_of(book, n)).wallet for n in names])
+    _, reason = first_able(command, by_channel, names.values())
     if reason is None:
         return Via.CHANNEL
     wallet.progress(AddressChosen(str(reason)))
     return None
 
 
-def _first_able(
-    command: PaymentCommand, order: Order, wallets: list[Wallet], *, is_only_way: bool = False
+def first_able(
+    command: PaymentCommand, order: Order, wallets: Iterable[Wallet], *, is_only_way: bool = False
 ) -> tuple[str | None, ClusterError | None]:
     """Return the first wallet whose host can pay the invoice, or else the first one's reason."""
     reasons = list[ClusterError]()
@@ -173,7 +184,14 @@ def _quote(client: ClientSession, wallet: Wallet, order: Order, timeout_s: float
         quoted = ask_quote(line, invoice, cap_msat, timeout_s)
     name = wallet.charter.name
     return ChannelQuote(
-        name, payee, invoice.words, invoice.amount_msat, quoted.fee_msat, cap_msat, quoted.parts
+        name,
+        payee,
+        invoice.words,
+        invoice.amount_msat,
+        quoted.fee_msat,
+        cap_msat,
+        quoted.parts,
+        order.source_name or None,
     )
 
 

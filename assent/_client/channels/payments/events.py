@@ -8,7 +8,7 @@ from assent._client.payments.wording import msats
 from assent.events import Event, Level
 from cluster.errors import one_line
 
-__all__ = ["AddressChosen", "ChannelPaymentPlanned", "SwapOffered"]
+__all__ = ["AddressChosen", "ChannelPaymentPlanned", "InvoiceAsked", "InvoiceFetched", "SwapOffered"]
 
 
 class ChannelPaymentPlanned(Event, frozen=True):
@@ -28,6 +28,33 @@ class ChannelPaymentPlanned(Event, frozen=True):
             f"pay {msats(self.amount_msat)} to {self.payee}{words} through the channels of wallet {self.wallet}; "
             f"fee about {msats(self.fee_msat)}, at most {msats(self.max_fee_msat)}"
         )
+
+
+class InvoiceAsked(Event, frozen=True):
+    """An offer's issuer, or the server of a Lightning address or an LNURL, is being asked for an invoice."""
+
+    source: str
+
+    def describe(self) -> str:
+        """Return who is asked."""
+        return f"asking {one_line(self.source)} for an invoice"
+
+
+class InvoiceFetched(Event, frozen=True):
+    """A source has answered. The nodes can verify only `payee`, and `issuer` is an offer's free text."""
+
+    source: str
+    payee: str
+    issuer: str
+
+    def describe(self) -> str:
+        """Return what is proven of the payee, and what is only claimed."""
+        if self.source != self.payee:
+            return (
+                f"proven: {self.payee} signed the invoice; only claimed: that it pays {one_line(self.source)}"
+            )
+        who = f"its name “{one_line(self.issuer)}”" if self.issuer else "who that is"
+        return f"proven: this offer's issuer signed the invoice; not proven: {who}, and what it is for"
 
 
 class AddressChosen(Event, frozen=True):

@@ -6,6 +6,7 @@ import os
 import time
 
 from assent._client.payment_state.model import life_ms
+from assent._client.payment_state.sources import source_name
 from assent._client.payments import bills
 from assent._client.payments.accepting import ChannelIntake
 from assent._client.payments.all_wallets import AllWallets
@@ -70,9 +71,11 @@ def repeated_payment(wallets: AllWallets, order: Order) -> Earlier | None:
     if earlier is None or not earlier.is_here or (payment := earlier.payment).channel is None:
         return None
     # A caller with a new key would take the other payment's success for that of a second bill.
-    if earlier.match is not (Match.INVOICE if order.key is None else Match.KEY):
+    keyless = Match.PAYEES if order.source_name else Match.INVOICE
+    if earlier.match is not (keyless if order.key is None else Match.KEY):
         return None
-    if payment.channel.order.invoice != invoice_of(order).text:
+    is_same_bill = order.source_name or (order.source and source_name(payment.record))
+    if payment.channel.order.invoice != invoice_of(order).text and not is_same_bill:
         raise Refused(
             f"payment {payment.short_id} is for another invoice with the same payment hash; ask for a new invoice",
             code="payment-hash-reused",
@@ -82,7 +85,8 @@ def repeated_payment(wallets: AllWallets, order: Order) -> Earlier | None:
 
 def check_new(wallets: AllWallets, order: Order) -> None:
     """Raise unless an order that repeats no payment may start one."""
-    if order.replaces is not None or order.coins or order.leaf or order.offline or order.again:
+    repeats_invoice = order.again and not order.source_name
+    if order.replaces is not None or order.coins or order.leaf or order.offline or repeats_invoice:
         raise UsageError(
             "a payment through a channel has no coins or leaf, and replaces no payment",
             code="invalid-payment",

@@ -8,10 +8,10 @@ from assent._client.payments.order import Order, output_of
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.records.payments import PaymentKind
-from taproot import Network
-from taproot.spend import MAX_MONEY_SATS, NODE
+from taproot import Invoice, Network
+from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["channel_order"]
+__all__ = ["channel_order", "with_invoice"]
 
 
 def channel_order(order: Order, invoice: str, network: Network, max_fee_msat: int | None = None) -> Order:
@@ -19,18 +19,22 @@ def channel_order(order: Order, invoice: str, network: Network, max_fee_msat: in
 
     An expired invoice passes, because the order may repeat a payment that was made in time.
     """
-    parsed = parse_invoice(invoice, network)
+    order = replace(order.with_link(invoice, network), max_fee_msat=max_fee_msat)
+    return with_invoice(order, parse_invoice(invoice, network))
+
+
+def with_invoice(order: Order, parsed: Invoice) -> Order:
+    """Act as `channel_order` for an invoice that is already parsed."""
     if not parsed.amount_msat:
         raise UsageError(
             "this invoice has no amount; ask for one with an amount", code="invoice-without-amount"
         )
-    if max_fee_msat is not None and not 0 <= max_fee_msat <= 1000 * MAX_MONEY_SATS:
+    if not 0 <= (order.max_fee_msat or 0) <= 1000 * MAX_MONEY_SATS:
         raise UsageError("the fee cap is negative, or more than all bitcoin", code="invalid-amount")
     return replace(
-        order.with_link(invoice, network),
+        order,
         kind=PaymentKind.INVOICE,
-        outputs=(output_of(NODE + parsed.payee, parsed.amount_sats),),
+        outputs=(output_of(parsed.policy_payee, parsed.amount_sats, order.source_name),),
         reference=parsed.payment_hash,
         invoice=parsed,
-        max_fee_msat=max_fee_msat,
     )
