@@ -70,6 +70,8 @@ def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int, timeout_s: fl
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
     news = line.ask(AskQuote(invoice.text, max_fee_msat), timeout_s)
     if (refused := news.refused) is not None:
+        if invoice.is_blinded:
+            line.require_release_14("pay along blinded paths")
         raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
     if news.quote is None:
         raise Misbehaviour("the host's answer has no quote; check that machine", code="channel-host-invalid")

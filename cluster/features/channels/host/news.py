@@ -5,16 +5,30 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.protocol.payments import News
+from cluster.features.channels.host.troubles import shown
+from cluster.features.channels.protocol.payments import News, PayTrouble
 from cluster.features.channels.protocol.revisions import encode_for
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.tails import TAIL_REVISION
+from lightning.values import Refusal
 
 
 def blank_news(wallet: WalletParts) -> News:
-    """Return news with only the heights of the log and the chain."""
-    return News(wallet.records.state.height, wallet.members.tip())
+    """Return news with only what a client needs to make requests."""
+    refused = shown(refusal) if (refusal := blinded_obstacle(wallet)) else None
+    return News(wallet.records.state.height, wallet.members.tip(), refuses_blinded=refused)
+
+
+def blinded_obstacle(wallet: WalletParts) -> Refusal | None:
+    """Return the refusal of blinded invoices, if members of an older release would have to approve them."""
+    revisions = list(map(wallet.context.versions.revision, wallet.group.members))
+    older = [wallet.members.name(i) for i, revision in enumerate(revisions) if 0 < revision < TAIL_REVISION]
+    if not older or sum(revision >= TAIL_REVISION for revision in revisions) >= wallet.group.w:
+        return None
+    need = f"offers and blinded invoices need {wallet.group.w} members with Assent 0.14 or later"
+    return Refusal(PayTrouble.INVOICE, f"{need}; upgrade {', '.join(older)}")
 
 
 def send_news(wallet: WalletParts, to: Message | bytes, news: News) -> bool:

@@ -221,6 +221,8 @@ class News(Value, frozen=True):
         tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED), SINCE_14
     ] = ()
     """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
+    refuses_blinded: Annotated[Refused | None, SINCE_14] = None
+    """Set while too few members read blinded invoices. They could not even state that such a request has lapsed."""
     offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
 
