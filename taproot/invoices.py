@@ -148,7 +148,7 @@ def _normalise(typed: str) -> str:
     lowercase = text.lower()
     most = MAX_ORDERED_CHARS if lowercase.startswith("lni1") else MAX_INVOICE_CHARS
     if lowercase.startswith(("lno1", "lnurl")) or "@" in text:
-        reason = "this is an offer, an LNURL or a Lightning address, not an invoice; `assent pay` pays those"
+        reason = "this is an offer (BOLT 12), LNURL or Lightning address, not an invoice; use `assent pay`"
     elif lowercase.startswith("lnr1"):
         reason = "this is a request for an invoice (BOLT 12), which cannot be paid; ask for an offer"
     elif not lowercase.startswith("ln") or not text.isascii():

@@ -20,7 +20,7 @@ import pytest
 from worlds.channel_log import tag_of
 
 from policy.judging import payments
-from taproot import invoices
+from taproot import invoices, offer_invoices
 
 ROOT = Path(__file__).parents[2]
 _MEMBERS_CODE = (
@@ -116,7 +116,7 @@ def _tag_in(statement, module):
                 return ANY_TAG
             value = _value(named, module)
             tag = getattr(value, "tag", value)
-            tag = f"policy-{tag}" if isinstance(tag, str) and tag.startswith("offer-") else tag
+            tag = f"policy-{tag}" if module is offer_invoices and str(tag).startswith("offer-") else tag
             return tag if isinstance(tag, str) and tag.startswith("policy-") else None
     return None
 

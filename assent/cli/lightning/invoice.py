@@ -21,12 +21,12 @@ from assent._client.channels.invoices.invoices import (
     wait_for_invoice,
     watch_invoice,
 )
-from assent._client.lightning.invoices import InvoiceInfo, parse_invoice
+from assent._client.lightning.decoding import OfferInfo, decode
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.waiting import has_service
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, own_invoices_text
+from assent.cli.lightning.invoice_view import invoice_lines, offer_lines, own_invoice_text, own_invoices_text
 from assent.events import Level
 from cluster.errors import ClusterError, NoQuorum, PeerError, Refused, Waiting
 from cluster.protocol.inputs.amounts import amount_sats
@@ -49,9 +49,10 @@ def invoice() -> None:
 @common
 @click.argument("text", metavar="INVOICE")
 def show(call: Call, *, text: str) -> None:
-    """Show an invoice's payee, amount and expiry."""
-    info = InvoiceInfo.of(parse_invoice(text, None if call.network is None else Network(call.network)))
-    call.output.give(info, "\n".join(invoice_lines(call.output, info)))
+    """Show the payee, amount and expiry of an invoice or an offer, and what it proves."""
+    info, output = decode(text, None if call.network is None else Network(call.network)), call.output
+    lines = offer_lines(output, info) if isinstance(info, OfferInfo) else invoice_lines(output, info)
+    output.give(info, "\n".join(lines))
 
 
 @invoice.command()

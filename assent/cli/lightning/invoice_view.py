@@ -1,4 +1,4 @@
-"""Format a Lightning invoice for stdout."""
+"""Format a Lightning invoice or offer for stdout."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from assent._client.channels.invoices.invoices import OwnInvoice
+from assent._client.lightning.decoding import OfferInfo
 from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.payments.wording import msats
 from assent.cli.money.table import table
@@ -14,19 +15,44 @@ from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
-__all__ = ["invoice_lines", "own_invoice_text", "own_invoices_text"]
+__all__ = ["invoice_lines", "offer_lines", "own_invoice_text", "own_invoices_text"]
 
 
 def invoice_lines(output: Output, invoice: InvoiceInfo) -> list[str]:
     """Return a line for each field of the invoice."""
     amount = output.amounts(sats(invoice.amount_sats)) if invoice.amount_sats else "none is named"
-    expiry = f"{datetime.fromtimestamp(invoice.expires, UTC):%Y-%m-%d %H:%M} UTC"
+    lines = [*_shared_lines(invoice, f"{amount} ({invoice.network})"), f"hash     {invoice.payment_hash}"]
+    if invoice.payee.startswith("offer:"):
+        lines += [
+            f"signer   {invoice.signer}",
+            "proven   that the offer's issuer signed it, but not who that is",
+        ]
+    elif invoice.is_blinded:
+        lines.append("proven   only that this key signed it; its paths are blinded, so the key names nobody")
+    return lines
+
+
+def offer_lines(output: Output, offer: OfferInfo) -> list[str]:
+    """Return a line for each field of the offer."""
+    price = output.amounts(msats(offer.amount_msat)) if offer.amount_msat else "you name it"
+    if offer.currency:
+        price = f"{offer.currency_amount:,} in the smallest unit of {offer.currency}; you name the sats"
     return [
-        f"payee    {invoice.payee}",
-        f"amount   {amount} ({invoice.network})",
-        *([f"words    {foreign(invoice.words)}"] if invoice.words else []),
-        f"{'expired' if invoice.expired else 'expires'}  {expiry}",
-        f"hash     {invoice.payment_hash}",
+        *_shared_lines(offer, f"{price} ({', '.join(offer.networks) or 'an unknown chain'})"),
+        *([] if offer.max_quantity is None else [f"items    1 to {offer.max_quantity or 'any number'}"]),
+        *(f"signer   {key}" for key in offer.signers),
+        "proven   at each payment, that a signer above issued the invoice, but not who that is",
+    ]
+
+
+def _shared_lines(info: InvoiceInfo | OfferInfo, amount: str) -> list[str]:
+    expiry = f"{datetime.fromtimestamp(info.expires or 0, UTC):%Y-%m-%d %H:%M} UTC"
+    return [
+        f"payee    {info.payee}",
+        f"amount   {amount}",
+        *([f"words    {foreign(info.words)}"] if info.words else []),
+        *([f"issuer   {foreign(info.issuer)}"] if info.issuer else []),
+        f"{'expired' if info.expired else 'expires'}  {'never' if info.expires is None else expiry}",
     ]
 
 

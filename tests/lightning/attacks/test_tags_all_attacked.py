@@ -8,6 +8,7 @@ from policy.explaining.channel_rules import RULES
 from policy.judging import channel_tags, payments
 from tests.lightning.attacks import (
     test_tags_of_claims,
+    test_tags_of_offers,
     test_tags_of_payments,
     test_tags_of_the_log,
     test_tags_of_verdicts,
@@ -16,6 +17,7 @@ from tests.lightning.attacks import (
 
 FILES = (
     test_tags_of_claims,
+    test_tags_of_offers,
     test_tags_of_payments,
     test_tags_of_the_log,
     test_tags_of_verdicts,

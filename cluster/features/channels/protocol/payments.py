@@ -13,6 +13,7 @@ from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import InvoiceLock
 from lightning.log.steps import CertifiedEntry, Verdicts
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Msat, Value
+from taproot.invoices import MAX_ORDERED_CHARS
 
 MAX_BATCH = 128
 """The most payments or invoices in one message."""
@@ -26,7 +27,7 @@ InvoiceText = Annotated[str, Meta(max_length=7_089)]
 class AskQuote(Value, frozen=True, tag="quote"):
     """Asks whether channels can pay an invoice now, and for what fee. It stores nothing and asks no member."""
 
-    invoice: InvoiceText
+    invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
     max_fee_msat: Msat
 
 
