@@ -31,7 +31,7 @@ def missing() -> str:
 
 @dataclass
 class LdkNetwork:
-    """The hub's channel to the shop is announced. Every LDK node has one channel, to the shop."""
+    """The hub's two channels to the shop are announced. Every LDK node has one channel, to the shop."""
 
     hub: Lnd
     shop: Lnd
@@ -50,7 +50,7 @@ class LdkNetwork:
         node.take_channel(self.shop, CHANNEL_SATS)
         self.payees.append(node)
         # LDK chooses the first node of its paths by its graph.
-        until("LDK has the graph", lambda: len(node("graph")) > is_announced)
+        until("LDK has the graph", lambda: len(node("graph")) >= 2 + is_announced)
         if is_announced:
             until("the hub knows LDK", lambda: self.hub("GET", f"/v1/graph/routes/{node.key}/1000")["routes"])
         return node
@@ -81,12 +81,13 @@ def ldk_network(root: Path, btcd: Btcd) -> Iterator[LdkNetwork]:
     """Run the hub and the shop."""
     with ExitStack() as stack:
         hub, shop = (stack.enter_context(Lnd(root / name, btcd, _FLAGS)) for name in ("hub", "shop"))
-        hub.fund(2 * CHANNEL_SATS)
+        hub.fund(3 * CHANNEL_SATS)
         hub.connect(shop)
         opening = partial(
             hub.begin_channel, shop.key, CHANNEL_SATS, push_sat=CHANNEL_SATS // 2, private=False
         )
-        confirm(btcd, until("the hub opens a channel", opening), DEPTH)
+        for _ in range(2):  # lnd starts no blinded path at a node with only one channel
+            confirm(btcd, until("the hub opens a channel", opening), DEPTH)
         hub.await_channel(shop)
         shop.await_channel(hub)
         yield LdkNetwork(hub, shop, stack)
