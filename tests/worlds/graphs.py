@@ -10,8 +10,8 @@ from curve import SecretScalar, ecdsa_sign
 from lightning.gossip.graph import Edge, Graph
 from lightning.invoices import Payable
 from lightning.node_key import NodeKey
-from lightning.wire.features import chain_hash
-from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate
+from lightning.wire.features import chain_hash, feature_vector
+from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate, NodeAnnouncement
 from lightning.wire.messages import encode_message
 from taproot.spend import Invoice, Network
 
@@ -55,6 +55,14 @@ def update(scid, source, target, *, by=None, **changes):
         ChannelUpdate(bytes(64), CHAIN, scid, NOW_S, 1, side, 40, 1, 1_000, 100, 10**10), **changes
     )
     return replace(said, signature=_sign(by or source, said, 1))
+
+
+def node_announcement(name, bits=(39, 2023), *, by=None, **changes):
+    """Return a node's announcement with these features, signed by it or `by` another."""
+    said = replace(
+        NodeAnnouncement(bytes(64), feature_vector(bits), NOW_S, node(name), bytes(35), b""), **changes
+    )
+    return replace(said, signature=_sign(by or name, said, 1))
 
 
 def link(graph, source, target, base_msat=1_000, ppm=0, delta=40, **limits):

@@ -1,25 +1,17 @@
 """Onion messages in the `Network` behind a `BoltPeer`. As lnd does, a node relays only along its channels."""
 
-from hashlib import sha256
 from itertools import pairwise
 
 from worlds.nested import fresh, number, scalar
 from worlds.offers import Issuer
 
-from curve import Point, Scalar
 from lightning.gossip.graph import Node
 from lightning.onion import messages as onion
-from lightning.onion.blinding import NEXT_KEY, NEXT_NODE, Unblinded
+from lightning.onion.blinding import NEXT_NODE, Unblinded
 from lightning.onion.packet import peel
 from lightning.wire.codec import Reader
 from lightning.wire.messages import OnionMessage
 from taproot.blinded_paths import read_path
-
-
-def next_path_key(key, path_key, data):
-    point = Point.from_bytes(path_key)
-    factor = Scalar.from_bytes_reduced(sha256(path_key + key.shared_secret(point)).digest())
-    return data.get(NEXT_KEY) or (factor * point).to_bytes()
 
 
 def relayed(key, message):
@@ -31,7 +23,7 @@ def relayed(key, message):
     return (
         records,
         data,
-        peeled.inner and OnionMessage(next_path_key(key, message.path_key, data), peeled.inner),
+        peeled.inner and OnionMessage(place.next_path_key(data), peeled.inner),
     )
 
 

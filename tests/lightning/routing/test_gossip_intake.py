@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds.graphs import CHAIN, NOW_S, announcement, node, update
+from worlds.graphs import CHAIN, NOW_S, announcement, node, node_announcement, update
 
 from lightning.gossip import graph as graphs
 from lightning.gossip.graph import Graph
@@ -131,7 +131,7 @@ def test_we_ask_in_batches_for_what_we_lack_and_then_subscribe():
         for scid in (1, 2)
         for said in (announcement(scid, "a", "b"), update(scid, "a", "b"), update(scid, "b", "a"))
     ]
-    gossiped = Gossiped(*known)
+    gossiped = Gossiped(*known, *map(node_announcement, "ab"))
     assert [type(message) for message in gossiped.first] == [QueryChannelRange]
     assert not gossiped.hear(listing({1: NOW_S, 2: NOW_S + 1, 3: NOW_S - MAX_AGE_S - 1}, blocks=9))
     assert asked(gossiped.hear(listing(dict.fromkeys(range(4, 4 + BATCH), NOW_S)))) == [

@@ -5,7 +5,7 @@ from functools import cache
 
 import pytest
 from msgspec.structs import replace
-from worlds.graphs import CHAIN, NOW_S, announcement, node, payable, update
+from worlds.graphs import CHAIN, NOW_S, announcement, node, node_announcement, payable, update
 
 from lightning.gossip import pulling
 from lightning.gossip.graph import Graph
@@ -36,6 +36,7 @@ def gossip_of(scid):
         announcement(scid, "peer", "shop"),
         update(scid, "peer", "shop", base_msat=scid),
         update(scid, "shop", "peer"),
+        node_announcement("shop"),
     )
 
 
@@ -94,12 +95,23 @@ class Host:
         return find_routes(self.graph, wish, [FirstHop(bytes(32), node("peer"), 10**9)])[0].edges[0].scid
 
 
+def test_missing_announcements_of_nodes_are_asked_for_once_on_a_connection():
+    host = Host(Peer()).run(12)
+    host.graph.nodes.clear()
+    assert not host.pull_again().graph.nodes
+    host.connect()
+    host.connect(peer := Peer(loses=[2]))
+    assert host.run(2).graph.awaits_nodes and not host.graph.loading
+    assert host.run(REPEAT_S).graph.nodes[node("shop")].relays
+    assert (peer.queries, host.graph.awaits_nodes) == (3, False)
+
+
 def test_a_peer_that_takes_five_queries_a_second_gives_its_whole_graph():
     assert len(Host(Peer()).run(10).graph.channels) == len(ALL)
 
 
 def test_mainnet_takes_a_hundred_queries_and_each_answer_fits_the_queue():
-    assert 50_000 // BATCH <= 100 and 3 * BATCH < MAX_QUEUED
+    assert 50_000 // BATCH <= 100 and 5 * BATCH < MAX_QUEUED
 
 
 @pytest.mark.parametrize("lost", [1, 4])

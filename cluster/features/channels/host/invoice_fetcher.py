@@ -79,7 +79,7 @@ class InvoiceFetcher:
             fetch.tries = self._tries(fetch)
 
     def take(self, message: OnionMessage) -> None:
-        """Pass on a reply. Only the first message with an awaited path key is decrypted, so a flood costs nothing."""
+        """Pass on a reply. Only the first message with an awaited path key is decrypted, so a flood is cheap."""
         awaited, key = self._awaited.pop(message.path_key, None), self._context.key
         if awaited is None or key is None:
             return
@@ -125,10 +125,9 @@ class InvoiceFetcher:
         fetch.offer_id = offer.offer_id
         if last := self._answered.get(offer.offer_id):
             yield last
-        paths, peers = (
-            offer.paths or (onion.path_along([offer.issuer_id], b"", self._key())[0],),
-            self._peers(),
-        )
+        peers, key = self._peers(), self._context.key
+        paths = [onion.beyond(key, path, peers) for path in offer.paths if key]
+        paths = paths or [onion.path_along([offer.issuer_id], b"", self._key())[0]]
         searches = [(it, ways_to(graph, peers, first)) for it in paths if (first := graph.node_at(it.first))]
         for path, ways in searches * WAYS:
             tried += [(path, way)] if (way := next(ways, ())) else []

@@ -4,7 +4,7 @@ import sqlite3
 from contextlib import closing
 
 import pytest
-from worlds.graphs import NOW_S, announcement, generated, node, update
+from worlds.graphs import NOW_S, announcement, generated, node, node_announcement, update
 
 from cluster.features.channels.host.ports import Connected, Received
 from cluster.features.channels.process.gossip_file import GossipFile
@@ -112,3 +112,36 @@ def test_the_host_gets_only_its_peers_announcements_and_none_from_a_stranger(pro
     ours, other = (NodeAnnouncement(bytes(64), b"", 1, node(name), bytes(35), b"") for name in "ab")
     events = [Received(1, ours), Received(1, other), Received(2, ours)]
     assert process.gossip.sift(events, [PARTNER], {node("a")}) == events[:1]
+
+
+def test_only_the_newest_signed_announcement_of_a_node_with_a_channel_is_kept(process):
+    process.turn(announcement(1, "a", "b"), update(1, "a", "b"), node_announcement("a", timestamp=5))
+    process.gossip.sift([Received(2, node_announcement("b"))], [PARTNER])
+    process.turn(
+        node_announcement("a", (), timestamp=5),
+        node_announcement("a", (), by="b"),
+        node_announcement("a", (), timestamp=2**32 - 1),
+        node_announcement("b", rest=bytes(2_000)),
+        node_announcement("without a channel"),
+    )
+    assert process.gossip.graph.nodes == {node("a"): (5, True)}
+    process.turn(node_announcement("a", (), timestamp=7), node_announcement("a", timestamp=6))
+    assert process.gossip.graph.nodes == {node("a"): (7, False)}
+
+
+def test_nodes_join_a_file_that_has_none_and_leave_with_their_last_channel(path):
+    with closing((process := Process(path)).gossip):
+        process.turn(
+            announcement(1, "a", "b"), update(1, "a", "b"), announcement(2, "a", "c"), update(2, "c", "a")
+        )
+    with closing(sqlite3.connect(path)) as database:
+        database.execute("DROP TABLE nodes")
+    with closing((process := Process(path)).gossip):
+        process.turn(*map(node_announcement, "abc"))
+    with closing(GossipFile(path)) as file:
+        assert file.graph.nodes == dict.fromkeys(map(node, "abc"), (NOW_S, True))
+        file.graph.remove_channel(2)
+        assert file.graph.nodes.keys() == {node("a"), node("b")}
+    with closing(sqlite3.connect(path, isolation_level=None)) as database:
+        database.execute("DELETE FROM channels")
+        assert not stored(path).nodes and not database.execute("SELECT * FROM nodes").fetchall()

@@ -75,6 +75,13 @@ def test_our_peer_may_be_the_issuer_or_start_the_path(world):
     assert fetch(world, Shop(world, world.network.link(world.first, world.network.node()))).offer_id
 
 
+def test_a_path_that_starts_at_us_is_followed_only_to_a_peer(world):
+    shop, (far, first, _) = Shop(world), far_shop(world)
+    assert fetch(world, shop, paths=[shop.path(world.node_id)]).offer_id
+    useless = [far.path(world.node_id, first), made_up_path(first=world.node_id)]
+    assert fetch(world, far, paths=useless) == FetchTrouble.NO_WAY
+
+
 def test_an_issuer_without_a_path_is_found_in_the_graph(world):
     edges = announce_way(world, world.first, world.network.node(), world.network.node())
     assert fetch(world, Shop(world, *edges), paths=()).offer_id
@@ -163,7 +170,7 @@ def test_a_flood_is_neither_relayed_nor_decrypted_and_a_late_reply_counts(world,
     held, read, carry, read_message = [], [], world.peer.relays.carry, onion.read_message
     monkeypatch.setattr(world.peer, "_on_OnionMessage", lambda message: held.extend(carry(message)))
     monkeypatch.setattr(onion, "read_message", lambda *args: read.append(args) or read_message(*args))
-    begin(world, Shop(world))
+    begin(world, Shop(world, name="slow"))
     world.run(ms=3 * RETRY_MS)
     ways = [world.node_id], [world.node_id, world.first]
     paths = (onion.path_along(way, fresh(), scalar(number()))[0] for way in ways)
