@@ -113,6 +113,10 @@ PAYMENT_SOURCE: Field[tuple[bytes, int, bytes, bool]] = Field(
     181, "PaymentRecord", "source", tuple[bytes, int, bytes, bool]
 )
 
+READS_BLINDED = Field(191, "AboutPayments", "reads_blinded", bool)
+SHOWN_ADDRESS = Field(193, "ChannelPaymentShown", "address", str)
+"""The Lightning address, or the host of the LNURL, that the first device claims to have asked for the invoice."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -131,6 +135,8 @@ FIELDS: tuple[Field[Any], ...] = (
     DESCRIPTION_HASH,
     FUNDING_OVERDUE,
     PAYMENT_SOURCE,
+    READS_BLINDED,
+    SHOWN_ADDRESS,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

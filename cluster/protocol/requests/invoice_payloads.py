@@ -19,16 +19,24 @@ from cluster.protocol.requests.wallet_payloads import (
     LongText,
     Payload,
     PaymentId,
+    Sats,
     ShortText,
 )
 
 MAX_RECENT = 10
 """The most payments, and the most invoices, of one wallet in an overview."""
 
+MAX_SHOWN_CHARS = 8_192
+"""The longest invoice that fits a `LongText`. That of an offer can be longer."""
+
 Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
 
 
-class GetLightning(Payload, frozen=True, tag="get-lightning"):
+class AboutPayments(Payload, frozen=True):
+    """A request for payments. Without `READS_BLINDED`, the answer has no blinded invoice and no `SHOWN_ADDRESS`."""
+
+
+class GetLightning(AboutPayments, frozen=True, tag="get-lightning"):
     """A request for what each channel wallet can send and receive, and for its newest payments and invoices."""
 
 
@@ -48,7 +56,24 @@ class PayQuoted(Payload, frozen=True, tag="pay-quoted"):
     note: Note
 
 
-class GetChannelPayment(Payload, frozen=True, tag="get-channel-payment"):
+class QuoteSource(Payload, frozen=True, tag="quote-source"):
+    """A request to fetch and quote an invoice of an offer, a Lightning address or an LNURL. Nothing is stored.
+
+    `amount_msat` is None if the payee sets it. `after` is the equal payment that the owner has seen, and wants again.
+    """
+
+    source: LongText
+    amount_msat: Msat | None
+    after: PaymentId | None
+
+
+class PaySource(PayQuoted, frozen=True, tag="pay-source"):
+    """The owner's instruction to pay the invoice that was fetched for `asked`."""
+
+    asked: QuoteSource
+
+
+class GetChannelPayment(AboutPayments, frozen=True, tag="get-channel-payment"):
     """A request for one payment through channels."""
 
     holder: ShortText
@@ -106,6 +131,29 @@ class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
     max_fee_msat: Msat
 
 
+class FetchedInvoice(InvoiceQuoted, frozen=True, tag="fetched-invoice"):
+    """A source's new invoice, with its quote."""
+
+    invoice: LongText
+
+
+class EqualPayment(Payload, frozen=True, tag="equal-payment"):
+    """The newest payment of the same amount to a source. Only with `may_repeat` can another follow it now."""
+
+    holder: ShortText
+    id: PaymentId
+    amount_sats: Sats
+    created_ms: Instant
+    is_by_channel: bool
+    may_repeat: bool
+
+
+class SourceQuoted(Payload, frozen=True, tag="source-quoted"):
+    """The answer to `QuoteSource`."""
+
+    found: FetchedInvoice | EqualPayment
+
+
 class OwnInvoiceShown(Payload, frozen=True, tag="own-invoice"):
     """One of a channel wallet's own invoices. `status` is that of `assent invoice list`."""
 
@@ -132,7 +180,7 @@ class LightningShown(Payload, frozen=True, tag="lightning"):
 
 
 InvoiceWishWithoutOwner = (
-    GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
+    GetLightning | QuoteInvoice | QuoteSource | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
 )
-InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted
-InvoiceResult = LightningShown | InvoiceQuoted | ChannelPaymentShown | OwnInvoiceShown
+InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted | PaySource
+InvoiceResult = LightningShown | InvoiceQuoted | SourceQuoted | ChannelPaymentShown | OwnInvoiceShown

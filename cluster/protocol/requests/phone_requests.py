@@ -24,7 +24,12 @@ from cluster.protocol.requests.channel_payloads import (
     GetChannelFunds,
     GetChannels,
 )
-from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
+from cluster.protocol.requests.invoice_payloads import (
+    InvoiceResult,
+    InvoiceWishWithoutOwner,
+    PayQuoted,
+    PaySource,
+)
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
 from cluster.protocol.requests.wallet_payloads import (
     MAX_SATS,
@@ -73,7 +78,7 @@ _Harmless = (
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
     | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms | GetChannelFunds
 )  # fmt: skip
-Wish = _Harmless | ConfirmDraft | PayQuoted
+Wish = _Harmless | ConfirmDraft | PayQuoted | PaySource
 
 
 def needs_owner(wish: Wish) -> bool:
