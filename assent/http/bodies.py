@@ -108,12 +108,13 @@ class PaymentRequest(_Strict, frozen=True):
 
 
 class InvoicePaymentRequest(_Strict, frozen=True):
-    """A Lightning invoice to pay through channels."""
+    """A Lightning invoice, or a source of invoices, to pay through channels."""
 
     key: _Key
     invoice: Annotated[str, Meta(min_length=1, max_length=8_192)]
     note: Annotated[str, Meta(max_length=MAX_NOTE_CHARS)] = ""
     max_fee_msat: Annotated[int, Meta(ge=0, le=_MAX_MSAT)] | None = None
+    amount_msat: Annotated[int, Meta(ge=1, le=_MAX_MSAT)] | None = None
 
 
 class InvoiceRequest(_Strict, frozen=True):

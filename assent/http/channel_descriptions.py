@@ -101,7 +101,7 @@ CHANNEL_SCHEMAS = {
     "ChannelPayment": {
         "": "A payment through Lightning channels. It has no transaction.",
         "invoice": "The invoice that it pays.",
-        "payee": "The payee's node id.",
+        "payee": "The payee as policies name it: `node:KEY` or `offer:ID`.",
         "description": "The invoice's description, which the payee wrote.",
         "amount_msat": "What the payee gets.",
         "max_fee_msat": "The most that routing may cost. The members enforce this.",
@@ -121,10 +121,12 @@ CHANNEL_SCHEMAS = {
         "next": "The value of `before` for the next page, or null on the last.",
     },
     "InvoicePaymentRequest": {
-        "": "A Lightning invoice to pay.",
-        "key": "Your own name for the payment: printable characters. The same key with the same invoice returns the "
-        "same payment.",
-        "invoice": "A BOLT 11 invoice with an amount, for the wallet's network.",
+        "": "A Lightning invoice, offer or address to pay.",
+        "key": "Your own name for the payment: printable characters. The same key with the same `invoice` and amount "
+        "returns the same payment.",
+        "invoice": "A BOLT 11 invoice with an amount, an offer, a Lightning address, an LNURL, or a `bitcoin:` link "
+        "with one of them.",
+        "amount_msat": "What the payee gets. Needed unless the payee fixes the amount, which it must then equal.",
         "note": "Shown to the approvers, marked as unverified.",
         "max_fee_msat": "The most that routing may cost. The default is that of `assent pay`.",
     },

@@ -170,6 +170,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "sats": "What the payees get, without the fee.",
         "approval": "The answers so far; only in `payment.approval`.",
         "preimage": "The receipt of a payment through channels, once it is paid.",
+        "source": "The Lightning address, the host of the LNURL or the `offer:ID` that gave its invoice, if any.",
         "fee_msat": "The routing fee of such a payment, once the members have certified it.",
     },
     "EventQuery": {
@@ -232,6 +233,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "outputs": "The payees.",
         "note": "The note for the approvers.",
         "origin": "Where it was started.",
+        "source": "The Lightning address, the host of the LNURL or the `offer:ID` that gave its invoice, if any.",
         "front_end": "`dashboard` or `python` if `origin` is `terminal` and that started it; otherwise empty.",
         "device": "The name of the token or device that started it, if any.",
         "created_ms": "When it was stored, in Unix milliseconds.",

@@ -38,7 +38,7 @@ _CODES_BY_STATUS = {
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),
-    422: ("no-channel-wallet",),
+    422: ("no-channel-wallet", "no-invoice", "private-address"),
     429: ("rate-limited", "too-many-queued", "too-many-unsigned", "too-many-unpaid"),
     503: (
         "backend-unreachable",

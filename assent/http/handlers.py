@@ -20,6 +20,7 @@ from assent._client import holdings
 from assent._client.addresses.addresses import address_for_key
 from assent._client.books.export import csv_lines
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
+from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
@@ -45,11 +46,13 @@ from assent.http.invoice_intake import InvoiceIntake
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
 from assent.http.sharing import Shared
+from assent.http.source_intake import SourceIntake
 from assent.http.threads import WorkThread, busy, stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party
+from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import Origin, Role
 from cluster.protocol.records.tokens import TokenRecord
@@ -102,7 +105,9 @@ class Reply(NamedTuple):
 class Handlers:
     """Has a coroutine for each route, with the route's name. One whose route needs no token takes no `Call`."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+    def __init__(
+        self, progress: Progress, datadir: DataDir, keys: ConnectionKeys, desks: dict[bytes, OfferDesk]
+    ) -> None:
         self._datadir, self._keys, self._identity = datadir, keys, keys.identity()
         self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
         self._monitoring = WorkThread("http-monitoring", _MOST_SLOW)
@@ -114,6 +119,7 @@ class Handlers:
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
+        self._sources = SourceIntake(self._intake, lambda id_: desks.setdefault(id_, OfferDesk(datadir)))
         self._invoices = InvoiceIntake(self._host, self._session)
         self._channels = ChannelReader(datadir, keys)
         self._latest, self._commits = Shared[str](), Commits(datadir)
@@ -174,7 +180,13 @@ class Handlers:
         self, call: Call[bodies.PaymentRequest] | Call[bodies.InvoicePaymentRequest]
     ) -> Reply:
         """Queue a payment, or return the one that has its key."""
-        accepted = await self._intake.submit(call.wallet, call.token, call.given)
+        given = call.given
+        if isinstance(given, bodies.InvoicePaymentRequest) and names_source(
+            given.invoice, skips_address=True
+        ):
+            accepted = await self._sources.submit(call.wallet, call.token, given, call.check_token)
+        else:
+            accepted = await self._intake.submit(call.wallet, call.token, given)
         return Reply(_with_outcome(accepted.payment, call.token), 201 if accepted.is_new else 200)
 
     pay_invoice = create_payment

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.payments.accepting import Accepted, Submission, accept
 from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, PaymentRequest
 from assent.http.orders import invoice_order, payment_order
@@ -24,7 +25,7 @@ _MOST_WAITING = 1_000
 _MOST_OUTPUTS = 1_000
 """No further payment joins a commit that has this many outputs, so that the client's lock is soon free again."""
 
-_Request = PaymentRequest | InvoicePaymentRequest
+_Request = PaymentRequest | InvoicePaymentRequest | Order
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +40,7 @@ class Intake:
     """Passes payments to `accept` in groups, one group at a time."""
 
     def __init__(self, thread: WalletThread, authority_of: Callable[[SyncedWallet], Authority]) -> None:
-        self._thread, self._authority_of = thread, authority_of
+        self.thread, self.authority_of = thread, authority_of
         self._waiting = deque[_Waiting]()
         self._storing: asyncio.Task[None] | None = None
 
@@ -74,9 +75,7 @@ class Intake:
     async def _store(self, group: Sequence[_Waiting]) -> None:
         results: Sequence[Accepted | Exception]
         try:
-            results = await self._thread.run(
-                group[0].wallet, group[0].token, lambda w: self._accept(w, group)
-            )
+            results = await self.thread.run(group[0].wallet, group[0].token, lambda w: self._accept(w, group))
         except Exception as error:
             results = [error] * len(group)
         for waiting, result in zip(group, results, strict=True):
@@ -85,12 +84,14 @@ class Intake:
     def _accept(self, wallet: SyncedWallet, group: Sequence[_Waiting]) -> list[Accepted | ClusterError]:
         parsed = [_submission(wallet, waiting) for waiting in group]
         valid = [submission for submission in parsed if isinstance(submission, Submission)]
-        results = iter(accept(wallet, self._authority_of(wallet), valid, CHANNEL_INTAKE) if valid else ())
+        results = iter(accept(wallet, self.authority_of(wallet), valid, CHANNEL_INTAKE) if valid else ())
         return [next(results) if isinstance(entry, Submission) else entry for entry in parsed]
 
 
 def _submission(wallet: SyncedWallet, waiting: _Waiting) -> Submission | ClusterError:
     token, request = waiting.token, waiting.request
+    if isinstance(request, Order):
+        return Submission(request, token)
     try:
         if isinstance(request, InvoicePaymentRequest):
             return Submission(invoice_order(wallet, token, request), token)

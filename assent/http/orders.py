@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
+from assent._client.channels.payments.intake import invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.fees import Fee
 from assent._client.intents import decode_intent
@@ -17,7 +18,7 @@ from cluster.errors import UsageError
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.records.tokens import TokenRecord
 
-__all__ = ["fee_of", "intending_of", "invoice_order", "payment_order", "preview_order"]
+__all__ = ["fee_of", "intending_of", "invoice_order", "keyed_order", "payment_order", "preview_order"]
 
 
 def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequest) -> Order:
@@ -37,14 +38,18 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
 
 def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaymentRequest) -> Order:
     """Return the order to pay an invoice through channels. Raise UsageError if the invoice is invalid."""
-    order = Order(
-        PaymentKind.INVOICE,
-        key=request.key,
-        note=request.note,
-        origin=Origin.TOKEN,
-        device=token.name,
+    network = wallet.book.wallet.network
+    order = channel_order(keyed_order(token, request), request.invoice, network, request.max_fee_msat)
+    if request.amount_msat not in (None, msat := invoice_of(order).amount_msat):
+        raise UsageError(f"the invoice is for {msat:,} msat; leave out `amount_msat`", code="amounts-differ")
+    return order
+
+
+def keyed_order(token: TokenRecord, request: InvoicePaymentRequest) -> Order:
+    """Return the order for a Lightning payment, still without a payee."""
+    return Order(
+        PaymentKind.INVOICE, key=request.key, note=request.note, origin=Origin.TOKEN, device=token.name
     )
-    return channel_order(order, request.invoice, wallet.book.wallet.network, request.max_fee_msat)
 
 
 def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:

@@ -216,10 +216,11 @@ ROUTES = (
         "POST",
         _WALLET + "/invoice-payments",
         Scope.PAY,
-        "Pay a Lightning invoice",
+        "Pay a Lightning invoice, offer or address",
         "Stores a payment of a channel wallet and returns at once; the service then pays it through the channels, "
         "and never by a swap. Follow it like any payment: `invoice.preimage` is the receipt. After a timeout, a "
-        "lost connection or a 5xx the payment may exist, so repeat the request with the same key.",
+        "lost connection or a 5xx the payment may exist, so repeat the request with the same key. For an offer, an "
+        "address or an LNURL it first fetches an invoice, which can take a minute. Keep the key if that fails.",
         bodies.PaymentReply,
         {201: "The payment is stored and queued.", 200: "This key already has a payment, which is returned."},
         errors=(409, 422),

@@ -10,6 +10,7 @@ from contextlib import closing, contextmanager, suppress
 from threading import Thread
 from typing import Any
 
+from assent._client.channels.offer_replies import OfferDesk
 from assent._client.service_config import HttpConfig
 from assent.events import Event, Progress
 from assent.http.failures import RequestFailed
@@ -36,9 +37,13 @@ class HttpListening(Event, frozen=True):
 
 @contextmanager
 def serving_http(
-    progress: Progress, datadir: DataDir, keys: ConnectionKeys, config: HttpConfig
+    progress: Progress,
+    datadir: DataDir,
+    keys: ConnectionKeys,
+    config: HttpConfig,
+    desks: dict[bytes, OfferDesk] | None = None,
 ) -> Iterator[int]:
-    """Serve the API for the duration of a `with` block, and yield its port.
+    """Serve the API for the duration of a `with` block, and yield its port. The wallets' workers serve `desks`.
 
     Raises:
         ConfigError: the extra `http` is not installed, the certificate is unusable, or the port is taken.
@@ -53,7 +58,8 @@ def serving_http(
             code="missing-extra",
         ) from None
     tls = Tls(config.certificate, config.key) if config.certificate and config.key else None
-    with _listener(config) as listener, closing(Handlers(progress, datadir, keys)) as handlers:
+    desks = {} if desks is None else desks
+    with _listener(config) as listener, closing(Handlers(progress, datadir, keys, desks)) as handlers:
         connections = Connections(create_app(progress, handlers, config.requests_per_second), tls)
         loop, port = asyncio.new_event_loop(), listener.getsockname()[1]
         loop.set_exception_handler(lambda _, context: _report(progress, context))

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from cluster.errors import StateError
 
-__all__ = ["WorkThread", "busy", "in_time", "settle", "stop_threads"]
+__all__ = ["WorkThread", "busy", "in_own_thread", "in_time", "settle", "stop_threads"]
 
 _Result = TypeVar("_Result")
 
@@ -32,6 +32,13 @@ async def in_time(future: asyncio.Future[_Result]) -> _Result:
         return await future
     finally:
         timer.cancel()
+
+
+async def in_own_thread(task: Callable[[], _Result]) -> _Result:
+    """Return the result of a function that limits its own time. The process can exit while it runs."""
+    future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+    Thread(target=_carry_out, args=(task, future), daemon=True).start()
+    return await future
 
 
 def settle(future: asyncio.Future[Any], result: object) -> None:

@@ -15,6 +15,7 @@ from assent._client.channels.health import free_coins_sats, health_of, without_h
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.file_watch import FileWatch
 from assent._client.payment_state.reporting import Reporter
@@ -52,8 +53,11 @@ _MOST_EXAMINED = 128
 class ChannelWorker:
     """Takes, in each round, all steps that are due for all payments and invoices."""
 
-    def __init__(self, client: ClientSession, wallet: SyncedWallet, line: NewsLine) -> None:
+    def __init__(
+        self, client: ClientSession, wallet: SyncedWallet, line: NewsLine, desk: OfferDesk | None = None
+    ) -> None:
         self._datadir, self._ledger, self._line = client.party.datadir, wallet.ledger, line
+        self._desk = desk or OfferDesk(self._datadir)
         self._suspended = SuspendedDevices(client, wallet)
         authority = Authority.of(client, wallet.ledger.wallet_id)
         self._payments = PaymentDriver(wallet, line, authority, holds_back=self._suspended.bars)
@@ -72,6 +76,7 @@ class ChannelWorker:
         """Take a round without waiting for the network. Return True while a payment or an answer is awaited."""
         self._line.connection.poll()
         arrived, stamp = self._line.take(), log_stamp(self._datadir)
+        self._desk.step(self._line)
         is_due, has_changed = time.monotonic() >= self._look_at, False
         if is_due and stamp != self._indexed:
             self._indexed = stamp
@@ -86,7 +91,7 @@ class ChannelWorker:
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
-        return self._payments.is_busy
+        return self._payments.is_busy or self._desk.is_busy
 
     @property
     def busy_pause_s(self) -> float:
@@ -99,7 +104,7 @@ class ChannelWorker:
         is_open = bool(channels.requested()) or next(channels.waiting_tokens(), None) is not None
         must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed
         look_at = self._look_at if must_look else max(self._look_at, self._invoices.due_at)
-        expects_news = look_at < math.inf or self._capacity.is_asking
+        expects_news = look_at < math.inf or self._capacity.is_asking or self._desk.is_busy
         return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))
 
     def _report_leftovers(self, stamp: bytes) -> None:
@@ -134,6 +139,7 @@ def drive_channels(
     keys: ConnectionKeys,
     wallet_id: bytes,
     roster: Callable[[], Roster | None],
+    desk: OfferDesk | None = None,
 ) -> None:
     """Run a wallet's worker until config.yaml, the wallet database or `roster()` is replaced."""
     watch = FileWatch.of_log(datadir, datadir.config_file, datadir.coins_file(wallet_id))
@@ -149,7 +155,7 @@ def drive_channels(
         with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             before = files()
             with news_line(client, wallet.known.wallet) as line:
-                worker = ChannelWorker(client, wallet, line)
+                worker = ChannelWorker(client, wallet, line, desk)
                 while files() == before:
                     pause_s = worker.busy_pause_s if worker.step() else _IDLE_PAUSE_S
                     watch.wait(pause_s, worker.rests_until(), line.connection.pollables, gather_s=_GATHER_S)

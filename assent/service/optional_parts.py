@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from typing import TYPE_CHECKING
 
 from assent._client.file_watch import wake_log_watches
 from assent._client.service_config import ServiceConfig, read_service_config
@@ -14,6 +15,9 @@ from assent.service.retrying import Retry
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Keys
+
+if TYPE_CHECKING:
+    from assent._client.channels.offer_replies import OfferDesk
 
 __all__ = ["OptionalParts"]
 
@@ -28,6 +32,8 @@ class OptionalParts:
         self.settings = ServiceConfig()
         self.stopped: dict[StoppedPart, str] = {}
         """Why each part that should run does not."""
+        self.desks: dict[bytes, OfferDesk] = {}
+        """By wallet id. The API fetches offers' invoices over the connection of that wallet's worker."""
         self._running: set[StoppedPart] = set()
         self._retry, self._stack = Retry(_LONGEST_RETRY_S), ExitStack()
 
@@ -60,7 +66,9 @@ class OptionalParts:
         if (config := self.settings.http) is not None:
             from assent.http.server import serving_http
 
-            self._stack.enter_context(serving_http(self._progress, self._datadir, self._keys, config))
+            self._stack.enter_context(
+                serving_http(self._progress, self._datadir, self._keys, config, self.desks)
+            )
 
     def _note_failure(self, part: StoppedPart, error: ClusterError) -> None:
         if self.stopped.get(part) != str(error):

@@ -219,12 +219,14 @@ class _Wallets:
             self._look_at_all_at = time.monotonic() + _LOOK_AT_ALL_S
 
     def _work_on_channels(self, wallet_id: bytes) -> None:
+        from assent._client.channels.offer_replies import OfferDesk
         from assent.service.channels import drive_channels
 
+        desk = self._parts.desks.setdefault(wallet_id, OfferDesk(self._datadir))
         retry = Retry(_LONGEST_CHANNEL_RETRY_S)
         while True:
             try:
-                drive_channels(self.board.report, self._datadir, self._keys, wallet_id, self.roster)
+                drive_channels(self.board.report, self._datadir, self._keys, wallet_id, self.roster, desk)
                 retry = Retry(_LONGEST_CHANNEL_RETRY_S)
             except Exception as error:
                 retry.postpone()

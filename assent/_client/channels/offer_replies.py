@@ -38,6 +38,11 @@ class OfferDesk:
         self._calls: dict[_Wish, HostCall] = {}
         self._addressee: object = None
 
+    @property
+    def is_busy(self) -> bool:
+        """True while a thread waits for a reply."""
+        return bool(self._wishes)
+
     def fetch(self, request: bytes) -> bytes:
         """Return or raise what `fetch_reply` does."""
         self._wishes.add(wish := _Wish(request))

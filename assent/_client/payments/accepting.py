@@ -21,7 +21,7 @@ from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.coins import unfrozen_sats
 from assent._client.payments.errors import already_paid, in_other_wallet
 from assent._client.payments.intending import check_payees, verified_intent
-from assent._client.payments.once import checked_repeat
+from assent._client.payments.once import check_unpaid, checked_repeat
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
@@ -37,7 +37,16 @@ from taproot import CHANGE, WalletPath
 from taproot.build import least_sats
 from taproot.choose import Terms
 
-__all__ = ["MAX_PAYEES", "Accepted", "ChannelIntake", "Submission", "accept", "check_outputs", "check_owner"]
+__all__ = [
+    "MAX_PAYEES",
+    "Accepted",
+    "ChannelIntake",
+    "Submission",
+    "accept",
+    "accepted_before",
+    "check_outputs",
+    "check_owner",
+]
 
 MAX_PAYEES = 2_000
 """The most outputs of a queued payment. Bitcoin Core relays no transaction with more than about 2,300."""
@@ -98,6 +107,22 @@ def accept(
         else result
         for result in results
     ]
+
+
+def accepted_before(
+    wallet: SyncedWallet, authority: Authority, submission: Submission, channels: ChannelIntake
+) -> Accepted | None:
+    """Return the payment of a source's bill, or None if its invoice may be fetched. Raise if `accept` would refuse."""
+    with all_wallets(wallet.ledger) as wallets:
+        intake = _Intake(wallet, authority, wallets, channels)
+        if (earlier := intake.admit(submission)) is not None and earlier.match is Match.KEY:
+            return Accepted(
+                stored_info(wallets[earlier.wallet], earlier.state, earlier.payment), is_new=False
+            )
+        check_unpaid(wallets, submission.order)
+        if submission.token is not None:
+            intake.check_token(submission.token, None)
+    return None
 
 
 def _store_some(
@@ -168,22 +193,27 @@ class _Intake:
     def add(self, submission: Submission) -> tuple[bytes, bool] | Accepted:
         """Return the id of the payment that a submission means and whether it is new, or another wallet's payment."""
         order, token = submission.order, submission.token
+        if (earlier := self.admit(submission)) and not earlier.is_here and earlier.match is Match.KEY:
+            ledger = self._wallets[earlier.wallet]
+            return Accepted(stored_info(ledger, earlier.state, earlier.payment), is_new=False)
+        if order.invoice is not None and order.key is not None:
+            return self._add_invoice(order, token)
+        return self._add_outputs(submission)
+
+    def admit(self, submission: Submission) -> Earlier | None:
+        """Raise unless the token and the wallet may take the order. Return an earlier payment of its bill."""
+        order, token = submission.order, submission.token
         if token is not None:
             _check_not_revoked(self._wallet, token)
             check_not_held(self._client_wallets, self._wallet.ledger.wallet_id)
-        if order.invoice is not None:
+        if order.invoice is not None or order.source_name:
             self._need_channels().check_wallet(self._wallet)
         self._check_retried(order, token)
         if (earlier := bills.earlier_payment(self._wallets, order)) is not None and not earlier.is_here:
             is_invoice = earlier.match is Match.INVOICE  # that refusal shows no amount and no txid
             if token is not None and token.wallet_id and not is_invoice:
                 raise in_other_wallet()
-            if earlier.match is Match.KEY:
-                ledger = self._wallets[earlier.wallet]
-                return Accepted(stored_info(ledger, earlier.state, earlier.payment), is_new=False)
-        if order.invoice is not None and order.key is not None:
-            return self._add_invoice(order, token)
-        return self._add_outputs(submission)
+        return earlier
 
     def _add_outputs(self, submission: Submission) -> tuple[bytes, bool]:
         order, token = submission.order, submission.token
@@ -198,7 +228,7 @@ class _Intake:
             return repeat.match.id, False
         check_outputs(order)
         if token is not None:
-            self._check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
+            self.check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
         self._check_funds(order)
         return self._queue(submission, repeat), True
 
@@ -214,7 +244,7 @@ class _Intake:
         if (repeated := channels.repeated(self._wallets, order)) is not None:
             return repeated.payment.id, False
         if token is not None:
-            self._check_token(token, None)
+            self.check_token(token, None)
         token_id = b"" if token is None else token.id
         payment, records = channels.records(self._wallets, self._authority, order, token_id)
         self._records += records
@@ -249,7 +279,8 @@ class _Intake:
                 code="invalid-payment",
             )
 
-    def _check_token(self, token: TokenRecord, retried: Payment | None) -> None:
+    def check_token(self, token: TokenRecord, retried: Payment | None) -> None:
+        """Raise Refused unless the token may queue another payment."""
         queue, channels = self._wallet.ledger.index.queue, self._wallet.ledger.index.channels
         # After a rotation, the new token retries what the revocation of the old one withdrew.
         if retried is not None and retried.token != token.id and not queue.is_revoked(retried.token):
