@@ -192,7 +192,7 @@ def preferred_offer(command: PaymentCommand, order: Order, source: Source, *, is
     if (earlier := synced_earlier(wallet, bill)) is not None:
         return repeated_order(wallet, bill) if source_name(earlier.payment.record) else None
     hosts = channel_wallets(wallet, is_named=is_named)
-    if source.offer is None or order.links or order.fee.rate_kvb or not hosts:
+    if source.offer is None or order.links or order.again or order.fee.rate_kvb or not hosts:
         return None
     reason: object = "an earlier payment of this offer has failed (--via channel tries again)"
     if not _has_failed(wallet, half):

@@ -188,7 +188,7 @@ class _Intake:
     def depends_on_commit(self, order: Order) -> bool:
         """Return True if the order may mean, or be affected by, a payment that is not stored yet."""
         shares_invoice = any(invoice.payment_hash in self._hashes for invoice in order.invoices)
-        return order.key in self._keys or self._has_retry or shares_invoice
+        return order.key in self._keys or self._has_retry or shares_invoice or order.is_key_random
 
     def add(self, submission: Submission) -> tuple[bytes, bool] | Accepted:
         """Return the id of the payment that a submission means and whether it is new, or another wallet's payment."""

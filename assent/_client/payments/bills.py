@@ -11,7 +11,7 @@ from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.links import linked_hashes, paying_address, paying_hash
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment, fingerprint
-from assent._client.payment_state.sources import paying_source, source_name, source_of
+from assent._client.payment_state.sources import paying_source, source_of
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
@@ -46,10 +46,7 @@ class Earlier:
 
     @property
     def is_live(self) -> bool:
-        """True if the payment has paid, or still can. Only a proven failure lets a source issue another invoice."""
-        channel = self.payment.channel
-        if channel is not None and channel.is_unproven and source_name(self.payment.record):
-            return True
+        """True if the payment has paid, or still can."""
         return self.state.has_paid(self.payment) or not self.state.is_final(self.payment)
 
     @property

@@ -189,6 +189,7 @@ def _lightning_text(output: Output, result: History) -> str:
         fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
         excess = f"({msats(entry.overpaid_msat)} more than the invoice)" if entry.overpaid_msat else ""
         notes = _joined(
+            f"to {entry.source}" if entry.source else "",
             output.amounts(_joined(fee, excess)),
             "" if entry.preimage else "(no receipt)",
             _quoted(entry.note),

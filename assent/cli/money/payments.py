@@ -164,6 +164,8 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
             f"at most {msats(channel.max_fee_msat)}" if channel.fee_msat is None else msats(channel.fee_msat)
         )
         yield "fee", output.amounts(f"{fee}, through a channel")
+        if payment.source not in (None, channel.payee):
+            yield "source", f"{payment.source}, whose server sent the invoice"
     for payee in () if payment.channel else payment.outputs:
         yield (
             "pays",

@@ -22,9 +22,11 @@ from cluster.process.device_connection import now
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import ChannelRequestRecord, StopReason, StopRecord
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import read_once
 from lightning.log.state import MAX_PAYMENTS
+from taproot.spend import offer_of
 
 __all__ = ["expiry", "next_to_request", "request_or_stop"]
 
@@ -91,10 +93,11 @@ def request_or_stop(
         return stop(f"{_MOST_REQUESTS} requests came too late for the channels' log; check the host")
     last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
     ordered = write_order(PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height))
+    payee, note = record.outputs[0], record.note
+    if payee.name and not offer_of(payee.script):  # members cannot verify a Lightning address
+        note = write_note(note, {0: payee.name}, "")
     try:
-        subject = read_once(
-            line.wallet, Request(ordered, record.note, NO_ID, None, ""), authority.identity.public
-        )
+        subject = read_once(line.wallet, Request(ordered, note, NO_ID, None, ""), authority.identity.public)
     except BadRequest as bad:
         return stop(f"the nodes could not read its request ({bad.code})")
     # A proof names the payment as the members read it, and is recognised by these records.
