@@ -70,7 +70,8 @@ Freezes, suspensions and `receive_only` stop our openings, but no forced close.
 
 ### Payments through channels
 
-A payment is an ordinary request to `node:KEY`, with deny rules, tiers, people, grants, budgets, intents and freezes.
+A payment is an ordinary request to `node:KEY` or `offer:ID`,
+with deny rules, tiers, people, grants, budgets, intents and freezes.
 A tier can tell it by `by_channel: true`.
 Its fee is its fee cap, and fractions of a sat are rounded up.
 
@@ -83,8 +84,11 @@ Its fee is its fee cap, and fractions of a sat are rounded up.
 - Budgets count payments and transactions together, by the minute.
   One with `per: kind` counts each apart, and a member allows (w-f)/(n-f) of it for payments:
   all in a 2-of-3, two thirds in a 3-of-4.
-- Fees do not count against a grant's sum, but may total at most that sum again, or 1,000sat if that is more.
+- Fees do not count against a node's grant, but may total at most that sum again, or 1,000sat if that is more.
   A member allows (w-f)/(n-f) of that.
+- An offer's grant is charged amounts and fees under every tier. A payment that it does not cover also asks the owner.
+- A condition that names the signer of an offer's invoice as `node:KEY` is undecidable: it restricts, freezes and
+  notifies, but approves nothing.
 - A grant replaces an owner's approval only for a cap of at most 10sat plus 3%.
   It can be used up exactly while every member approves.
   In a 3-of-4, a payment without one member uses 1.5 times its amount.

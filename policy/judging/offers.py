@@ -23,7 +23,7 @@ def with_signer(profile: Profile, facts: Facts, judged: Callable[[Profile, Facts
 
 
 def held_to_grants(profile: Profile, facts: Facts) -> list[Decided]:
-    """Charge a payment to its offer's grant whichever tier matches, or ask the owner if no grant of it has room.
+    """Charge a payment to its offer's grant whichever tier matches, or ask the owner if no such grant covers it.
 
     Otherwise a tier that approves small payments to anyone would go on paying beyond the granted sum.
     """

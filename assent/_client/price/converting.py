@@ -36,5 +36,5 @@ def converted_sats(text: str, where: str, client: DataDir) -> tuple[int, Price |
     try:
         price = renew_price(client, source)
     except NoPrice as error:
-        raise NoPrice(f"{error}; try again, or give {where} in sat") from None
+        raise NoPrice(f"{error}, or give {where} in sat") from None
     return amount_sats(f"{Fraction(match[1]) * COIN_SATS // Fraction(price.per_btc)}sat", where), price

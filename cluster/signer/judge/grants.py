@@ -1,7 +1,7 @@
 """A node's grants: its owner's signed pre-approvals of payments to one payee, limited in amount and time.
 
 Each grant's exact bytes are stored, and every start verifies the signature. Creating a grant needs the owner's
-passphrase, which decrypts the seed of the identity key. Revoking one only makes the policy stricter, so it
+passphrase, which decrypts the seed of the identity key. Revoking one allows no more than the policy, so it
 needs no signature and applies at once. The amount used is tracked in the spending ledger
 (`policy.judging.granting`).
 """

@@ -401,6 +401,13 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(profile(text), known).outcome is Outcome.APPROVE
         assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
+    if name == "is_signer_payee":  # only rules that name an invoice's signer use it
+        text = tier(
+            f"when: {{pays_only: ['script:ff{BY_CHANNEL.spend.invoices[0].payee.hex()}']}}\n    then: approve"
+        )
+        assert judge(profile(text), replace(BY_CHANNEL, is_signer_payee=True)).outcome is Outcome.APPROVE
+        assert judge(profile(text), replace(BY_CHANNEL, **change_)).outcome is Outcome.REFUSE
+        return
     if name == "calendar_ms":  # only conditions on the date and time use it
         hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))
         assert judge(hours, ALL_KNOWN).outcome is Outcome.APPROVE

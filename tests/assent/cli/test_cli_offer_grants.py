@@ -1,0 +1,85 @@
+"""`assent grant make --to OFFER --sum 10USD --for 2d`, with a price server on loopback."""
+
+import io
+
+import pytest
+from worlds import homely
+from worlds.channel_members import Nodes
+from worlds.homely import AT_NODE, PASS, Home
+from worlds.offers import Issuer
+from worlds.policed import FRIENDS
+
+from assent._client.price.cache import use_source
+from assent._client.price.source import source_of
+from assent.cli.commands import run
+from assent.node import Node
+from taproot import Network
+from tests.money import test_price
+
+OFFER = Issuer().offer()
+server = test_price.server
+
+
+class Members(Nodes, homely.Homely):
+    __init__ = homely.Homely.__init__
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    """Yield a running node that has an ordinary wallet and a channel wallet."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(homely, "Homely", Members)
+    made = Home.make(tmp_path, FRIENDS)
+    made.world.make_channel_wallet(1)
+    with made.running():
+        yield made
+
+
+def make(*more, to=OFFER, total="10USD"):
+    return run(["grant", "make", "--to", to, "--sum", total, "--for", "2d", *more, *AT_NODE, *PASS])
+
+
+def test_ten_dollars_are_converted_at_a_fresh_price_and_confirmed(
+    home, server, monkeypatch, capsys, last_error
+):
+    node = Node(home.datadir)
+    use_source(home.datadir, source_of(server.url, "USD"))
+    server.status = 500
+    assert make("--yes") and last_error() == "no-price"
+    server.status, server.body = 200, '{"USD": 30000}'
+    for total in ("10EUR", "1,000USD", "1.000USD", "0USD", "9999999999999999USD"):
+        assert make("--yes", total=total) and last_error() == "invalid-amount"
+    monkeypatch.setattr("sys.stdin", io.StringIO("no\nyes\n"))
+    assert make() and last_error() == "not-confirmed"
+    assert not node.grants()
+    assert make() == 0
+    [grant] = node.grants()
+    assert (grant.wallet, grant.sum_sats, grant.here.left_sats) == ("channels", 33_333, 33_333)
+    assert round((grant.until_ms - grant.made_at_ms) / 86_400_000) == 2
+    assert make(total="5sat") == 0 and run(["grant", "list", *AT_NODE]) == 0
+    out, err = capsys.readouterr()
+    assert "at most 33_333sat in all, fees included" in err and err.count("ADDS") == 1
+    assert grant.to in out and "payments" not in out
+
+
+def test_bad_terms_get_one_line_and_grant_nothing(home, capsys):
+    for more, terms, hint in (
+        ((), {}, "assent price use"),
+        ((), {"to": Issuer().offer(expires_s=5)}, "expired"),
+        ((), {"to": Issuer(network=Network.MAINNET).offer()}, "mainnet"),
+        ((), {"to": "shop@example.com"}, "for an offer"),
+        ((), {"to": f"node:{Issuer().node_id.hex()}"}, "--payments"),
+        (("--wallet", "vault"), {}, "channel wallets"),
+        (("--until", "2029-01-01"), {}, "either"),
+    ):
+        capsys.readouterr()
+        assert make(*more, **terms)
+        [line] = capsys.readouterr().err.splitlines()
+        assert hint in line
+    assert not Node(home.datadir).grants()
+
+
+def test_a_program_makes_a_grant_in_one_call(home):
+    sign, until_ms = home.world.keys["node0"].identity().sign, home.world.now.wall_ms + 3_600_000
+    grant = Node(home.datadir).make_grant(OFFER, sign, sum_sats=700, until_ms=until_ms)
+    assert (grant.wallet, grant.to[:6], grant.here.left_sats) == ("channels", "offer:", 700)
