@@ -30,6 +30,7 @@ from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.inputs.sources import linked_source
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
@@ -234,7 +235,12 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
         return InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE)).planner(wallet)
     places = [(payee, read_destination(payee.to, network, "the address")) for payee in wish.payees]
     order = order.paying(
-        [ParsedPayee(to.script, 0 if wish.everything else p.sats, p.name, to.invoice) for p, to in places]
+        [
+            ParsedPayee(
+                to.script, 0 if wish.everything else p.sats, p.name, to.invoice, linked_source(p.to, network)
+            )
+            for p, to in places
+        ]
     )
     for output in () if wish.everything else order.outputs:
         if output.sats < (limit := least_sats(output.script)):

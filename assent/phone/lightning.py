@@ -16,8 +16,8 @@ from assent._client.channels.invoices.invoices import (
     list_invoices,
 )
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
-from assent._client.channels.payments.choosing import Via, paying_wallet, quote
-from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.choosing import Via, channel_wallets, paying_wallet, quote
+from assent._client.channels.payments.intake import CHANNEL_INTAKE, invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.receivable import theft_warning
 from assent._client.payments.accepting import Submission, accept
@@ -25,6 +25,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.paging import page_of_payments, payment_with_id
+from assent._client.payments.plan import StalePlan
 from assent._client.payments.results import PaymentInfo
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
@@ -32,22 +33,28 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
 from assent.phone.reports import HERE, failed, is_own, short
+from assent.phone.sources import confirmed_order, fetched_order
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 from cluster.protocol.requests.wallet_payloads import Failed, Payload
+from taproot.invoices import read_invoice
 
-__all__ = ["DeviceLightning", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
+__all__ = ["DeviceLightning", "Fetched", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
 
 _MOST_SEARCHED = 200
 """How many of the newest payments are searched for a device's unpaid ones."""
+
+Fetched = tuple[payloads.QuoteSource, str] | None
+"""The request and the invoice that a quote fetched, so that a device cannot pass another off as the source's."""
 
 
 class InvoiceQuestion(Payload, frozen=True):
@@ -82,22 +89,31 @@ class DeviceLightning:
     keys: ConnectionKeys
     device: str = HERE
     check: Callable[[SyncedWallet], None] = lambda wallet: None
-    tokens: Tokens[None] | None = None
+    tokens: Tokens[Fetched] | None = None
 
     def answer(self, name: str, wish: payloads.InvoiceWishes) -> payloads.InvoiceResult | Failed:
         """Answer a request that came by the wallet `name`."""
         if isinstance(wish, payloads.GetLightning):
             names = list(stored_channel_wallets(self.datadir))[:MAX_CHANNEL_WALLETS]
-            return payloads.LightningShown(tuple(map(self._overview, names)))
+            return payloads.LightningShown(tuple(self._overview(holder, wish) for holder in names))
         if isinstance(wish, payloads.QuoteInvoice):
-            return self._quote(name, wish.invoice)
+            with self._opened(name) as (_, wallet):
+                order = channel_order(Order(PaymentKind.INVOICE), wish.invoice, wallet.book.wallet.network)
+            return self._quote(name, order)
+        if isinstance(wish, payloads.QuoteSource):
+            return payloads.SourceQuoted(self._quote_source(name, wish))
         with self._opened(wish.holder) as (client, wallet):
             self.check(wallet)
             match wish:
                 case payloads.PayQuoted():
                     return self._pay(client, wallet, wish)
                 case payloads.GetChannelPayment():
-                    return self._payment_shown(payment_with_id(wallet, bytes.fromhex(wish.payment)))
+                    info = payment_with_id(wallet, bytes.fromhex(wish.payment))
+                    if info.channel is not None and not _can_show(info, wish):
+                        raise UsageError(
+                            "only the first device's terminal can show this payment", code="unknown-payment"
+                        )
+                    return self._payment_shown(info, wish)
                 case payloads.MakeInvoice():
                     if theft := theft_warning(wallet):  # the answer has no place for a warning
                         raise Refused(theft, code="wallet-unsafe")
@@ -119,20 +135,41 @@ class DeviceLightning:
             cancel_invoice(client, wallet, invoice.payment_hash)
         return find_invoice(wallet, invoice.payment_hash)
 
-    def _overview(self, holder: str) -> payloads.LightningWalletShown:
+    def _overview(self, holder: str, wish: payloads.GetLightning) -> payloads.LightningWalletShown:
         sendable_msat = receivable_msat = None
         with suppress(ClusterError):  # the list of channels says why
             fetched = fetch_channel_wallet(self.datadir, self.keys, holder)
             sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
         with self._opened(holder) as (_, wallet):
             newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
-            payments = tuple(self._payment_shown(info) for info in newest if info.channel is not None)
+            payments = tuple(self._payment_shown(info, wish) for info in newest if _can_show(info, wish))
             invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
         return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
 
-    def _quote(self, name: str, invoice: str) -> payloads.InvoiceQuoted:
+    def _quote_source(
+        self, name: str, wish: payloads.QuoteSource
+    ) -> payloads.FetchedInvoice | payloads.EqualPayment:
         with self._opened(name) as (client, wallet):
-            order = channel_order(Order(PaymentKind.INVOICE), invoice, wallet.book.wallet.network)
+            self._check_any(*channel_wallets(wallet, is_named=False, is_needed=True))
+            order = fetched_order(PaymentCommand(wallet, lambda: client), wish)
+        if isinstance(order, payloads.EqualPayment):
+            return order
+        text = invoice_of(order).text
+        quoted = self._quote(name, order, (wish, text))
+        return payloads.FetchedInvoice(
+            quoted.holder, quoted.token, quoted.fee_msat, quoted.max_fee_msat, text
+        )
+
+    def _check_any(self, *holders: str) -> None:
+        """Raise Refused unless the device may pay from one of these wallets. No other may have a payee contacted."""
+        for holder in holders[:-1]:
+            with suppress(Refused):
+                return self._check_any(holder)
+        with self._opened(holders[-1]) as (_, wallet):
+            return self.check(wallet)
+
+    def _quote(self, name: str, order: Order, fetched: Fetched = None) -> payloads.InvoiceQuoted:
+        with self._opened(name) as (client, wallet):
             holder = paying_wallet(
                 PaymentCommand(wallet, lambda: client), order, is_named=False, via=Via.CHANNEL
             )
@@ -140,7 +177,7 @@ class DeviceLightning:
         with self._opened(holder) as (client, wallet):
             self.check(wallet)
             quoted = quote(PaymentCommand(wallet, lambda: client), order)
-            token = os.urandom(16) if self.tokens is None else self.tokens.issue(wallet, self.device, None)
+            token = os.urandom(16) if self.tokens is None else self.tokens.issue(wallet, self.device, fetched)
         return payloads.InvoiceQuoted(holder, token, quoted.fee_msat, quoted.max_fee_msat)
 
     def _pay(
@@ -148,6 +185,8 @@ class DeviceLightning:
     ) -> payloads.ChannelPaymentShown | Failed:
         """Queue a payment. The token is its key, so that a replay finds it, also after a restart."""
         key, origin = self._key(wish.token), Origin.TERMINAL if self.device == HERE else Origin.DEVICE
+        if isinstance(wish, payloads.PaySource) and (stored := wallet.ledger.index.with_key(key)):
+            return self._payment_shown(payment_with_id(wallet, stored), wish)
         try:
             order = Order(
                 PaymentKind.INVOICE,
@@ -158,16 +197,23 @@ class DeviceLightning:
                 front_end="dashboard" if self.device == HERE else "",
             )
             if self.tokens is not None and wallet.ledger.index.with_key(key) is None:
-                self.tokens.find(wallet, self.device, wish.token)
+                fetched = self.tokens.find(wallet, self.device, wish.token)
                 self.tokens.discard(wallet, self.device, wish.token)  # a refusal is final
+                if isinstance(wish, payloads.PaySource) and fetched != (wish.asked, wish.invoice):
+                    raise StalePlan("this is not the invoice that was quoted; enter the payment again")
                 self._check_allowance(wallet)
-            order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
+            if isinstance(wish, payloads.PaySource):
+                order = confirmed_order(wallet, order, wish)
+            else:
+                order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
         except ClusterError as error:
             return failed(error)
         [result] = accept(
             wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)], CHANNEL_INTAKE
         )
-        return failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment)
+        return (
+            failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment, wish)
+        )
 
     def _check_allowance(self, wallet: SyncedWallet) -> None:
         """Raise Refused if the device has so many unpaid payments that it could use up the client's requests."""
@@ -187,10 +233,10 @@ class DeviceLightning:
     def _key(self, random: bytes) -> str:
         return f"{self.device or 'dashboard'}-{random.hex()}"
 
-    def _payment_shown(self, info: PaymentInfo) -> payloads.ChannelPaymentShown:
+    def _payment_shown(self, info: PaymentInfo, wish: Payload) -> payloads.ChannelPaymentShown:
         if info.channel is None:
             raise UsageError(f"payment {info.id[:12]} does not use channels", code="unknown-payment")
-        return payloads.ChannelPaymentShown(
+        shown = payloads.ChannelPaymentShown(
             id=info.id,
             invoice=info.channel.invoice,
             status=info.status.replace("_", "-"),
@@ -203,6 +249,9 @@ class DeviceLightning:
             request_id=info.request_id,
             number=info.number if is_own(info, self.device) else None,
         )
+        if info.source and READS_BLINDED.get(wish) and not info.source.startswith("offer:"):
+            return SHOWN_ADDRESS.put(shown, info.source, [TAIL_REVISION])
+        return shown
 
     @contextmanager
     def _opened(self, name: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
@@ -215,6 +264,13 @@ class DeviceLightning:
             with open_wallet(ignore, self.datadir, known, party) as wallet:
                 party.leave()
                 yield client, wallet
+
+
+def _can_show(info: PaymentInfo, wish: payloads.AboutPayments) -> bool:
+    """Return True if the device can read the payment's invoice. One that it cannot would spoil the whole answer."""
+    if info.channel is None or len(info.channel.invoice) > payloads.MAX_SHOWN_CHARS:
+        return False
+    return READS_BLINDED.get(wish) or not read_invoice(info.channel.invoice).is_blinded
 
 
 def _preimage(info: PaymentInfo) -> str | None:

@@ -19,7 +19,7 @@ from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
 from assent.phone.channels import abilities_shown, funds_shown
 from assent.phone.instructions import DeviceInstructions
-from assent.phone.lightning import DeviceLightning
+from assent.phone.lightning import DeviceLightning, Fetched
 from assent.phone.lists import listed
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
@@ -47,6 +47,7 @@ from cluster.protocol.requests.invoice_payloads import (
     MakeInvoice,
     PayQuoted,
     QuoteInvoice,
+    QuoteSource,
 )
 from cluster.protocol.requests.list_payloads import ListWish
 from cluster.protocol.requests.phone_requests import (
@@ -98,7 +99,7 @@ class PhoneWalletService:
     barred: Callable[[], Collection[bytes]] = frozenset
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _books: BooksParts = field(default_factory=BooksParts)
-    _quotes: Tokens[None] = field(default_factory=Tokens)
+    _quotes: Tokens[Fetched] = field(default_factory=Tokens)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
     _handed: dict[tuple[bytes, str], deque[int]] = field(default_factory=dict)
     _relabels: Counter[tuple[bytes, int]] = field(default_factory=Counter)
@@ -193,10 +194,10 @@ class PhoneWalletService:
 
         def check(wallet: SyncedWallet) -> None:
             is_allowed = may_look
-            if isinstance(wish, MakeInvoice | CancelInvoice | QuoteInvoice | PayQuoted):
+            if isinstance(wish, MakeInvoice | CancelInvoice | QuoteInvoice | QuoteSource | PayQuoted):
                 is_allowed &= is_phone or wallet.known.wallet.charter.participant(sender) is not None
                 self._check_not_barred(sender)
-            if isinstance(wish, QuoteInvoice | PayQuoted):
+            if isinstance(wish, QuoteInvoice | QuoteSource | PayQuoted):
                 is_allowed &= self.payers is None or name in self.payers
             if not is_allowed:
                 raise _not_a_payer(name)

@@ -22,7 +22,7 @@ const nodes = (all) => all.flat(Infinity).filter((one) => one !== null && one !=
 
 // Show an address in groups of four, spaced by CSS only, so that it is copied and read aloud as one string.
 export const address = (text) =>
-  el("span", { class: "address" }, (text.match(/^node:|.{1,4}/gu) ?? []).map((four) => el("span", {}, four)));
+  el("span", { class: "address" }, (text.match(/^node:|^offer:|.{1,4}/gu) ?? []).map((four) => el("span", {}, four)));
 
 // Show a view's main amount in both units, sized to fit on one line. Only one that is merely reported `mayHide`.
 export function amount(number, { sign = "", mayHide = false } = {}) {

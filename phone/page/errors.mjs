@@ -5,15 +5,15 @@ import { firstDevice, withoutCommands } from "./words.mjs";
 
 // An error for the owner. `field` is the id of the input that it is about.
 export class Failure extends Error {
-  constructor(message, { code = "", field = "" } = {}) {
+  constructor(message, { code = "", field = "", problem = "" } = {}) {
     super(message);
-    Object.assign(this, { code, field });
+    Object.assign(this, { code, field, problem });
   }
 }
 
 // Return the Failure for a reply `{error, code, field, problem, limit_sats}`. A code without a text keeps its English.
 export function failure({ error, code = "", field, problem, limit_sats: limit }) {
   const key = [problem && `error.${code}.${problem}`, limit && `error.${code}.limit`, `error.${code}`].find((one) => one && has(one));
-  const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice() }) : withoutCommands(error);
-  return new Failure(text || t("error.unknown"), { code, field });
+  const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice(), text: withoutCommands(error) }) : withoutCommands(error);
+  return new Failure(text || t("error.unknown"), { code, field, problem });
 }

@@ -48,7 +48,7 @@ class FirstDevice:
         return {
             "read-payee": lambda wallet, to: {"to": to, "is_invoice": True, "note": ""},
             "lightning": lambda wallet, fresh: run(acts.overview(wallet, fresh=fresh)),
-            "quote-invoice": lambda wallet, to, note: run(acts.quote(wallet, to, note)),
+            "quote-invoice": lambda wallet, **form: run(acts.quote(wallet, **form)),
             "pay": lambda spend, secret: run(acts.pay(spend, self.ask)),
             "channel-payment": lambda wallet, holder, payment: run(acts.payment(wallet, holder, payment)),
             "make-invoice": lambda wallet, holder, amount, note: run(acts.make(wallet, holder, amount, note)),

@@ -10,7 +10,7 @@ import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
-import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
+import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
 import { needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 
@@ -46,8 +46,8 @@ async function freeze(app, wallet) {
 export const freezing = (app, wallet) => button(t("payment.freeze"), () => freeze(app, wallet), "wrong");
 
 function requesterSays(one) {
-  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words);
-  return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t("approval.unverified", { name: asker(one.client) }))];
+  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words || invoice.issuer);
+  return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t(invoicesOf(one).length > 0 ? "approval.unverified.invoice" : "approval.unverified", { name: asker(one.client) }))];
 }
 
 function progress(answers) {
@@ -66,6 +66,7 @@ function more(app, one, answers) {
     facts([
       totalRow(one),
       ...detailRows(one),
+      [t("offer.signer"), one.channel_payment?.offer_id && el("code", {}, one.channel_payment.signer)],
       [t("approval.why"), whyAsked(one).map((line) => el("div", {}, line))],
       [t("approval.answers"), answers && progress(answers).map((line) => el("div", {}, line))],
       [t("approval.time-left"), until(one.expires_at_ms)],
@@ -97,7 +98,7 @@ export async function approval(app, { id }, isOld) {
       await fundingNote(app, one),
       (one.awaited_roles ? [awaitedRoles(one)] : tripLines(answers)).map((line) => el("small", {}, line)),
       await grantNote(app, one),
-      card(payees(one, requesterSays(one)), facts(feeRows(one)), lockNote(one),
+      card(payees(one, requesterSays(one)), requestProof(one), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
       more(app, one, answers),
     ],

@@ -3,22 +3,33 @@ import { money } from "../amounts.mjs";
 import { address, button, card, choice, el, facts, field, notice, typed } from "../dom.mjs";
 import { scan } from "../scan.mjs";
 import { locale, t } from "../text.mjs";
-import { grouped, quoted, sentence, short } from "../words.mjs";
+import { grouped, moment, quoted, sentence, short } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { awaitedRoles } from "./reasons.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
 
 const lastDay = (untilMs) => t("grant.utc", { day: new Date(untilMs - 1).toLocaleDateString(locale, { dateStyle: "long", timeZone: "UTC" }) });
 
-const allowed = (sats, count) => t("grant.allowed", { amount: money(sats), count });
+// A grant that limits only the sum has 2^31 - 1 payments, of which a device may have a part.
+const hasCount = (count) => count < 10_000_000;
+
+const allowed = (sats, count) => (hasCount(count) ? t("grant.allowed", { amount: money(sats), count }) : money(sats));
+
+const isForOffer = (grant) => grant.to?.startsWith("offer:");
+
+function endRow({ expired, until_ms: untilMs }) {
+  const isDay = untilMs % 86_400_000 === 0;
+  return [t(isDay ? "grant.until" : "grant.ends"), expired ? t("grant.over") : (isDay ? lastDay : moment)(untilMs)];
+}
 
 const terms = (grant, ...more) => [
   address(grant.to ?? `script:${grant.script}`),
   facts([
     [t("grant.wallet"), grant.wallet],
     [t("grant.sum"), money(grant.sum_sats)],
-    [t("grant.payments"), grouped(grant.payments)],
-    [t("grant.until"), grant.expired ? t("grant.over") : lastDay(grant.until_ms)],
+    [t("grant.fees"), isForOffer(grant) && t("grant.fees.included")],
+    [t("grant.payments"), hasCount(grant.payments) ? grouped(grant.payments) : t("grant.payments.any")],
+    endRow(grant),
     [t("grant.signer"), grant.must_sign ? quoted(grant.must_sign) : t("grant.signer.any")],
     grant.here?.sum_sats < grant.sum_sats && [t("limits.part"), allowed(grant.here.sum_sats, grant.here.payments)],
     ...more,

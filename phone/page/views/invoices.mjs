@@ -1,18 +1,27 @@
 // Paying an invoice through channels, and creating one. Python has read each invoice, and checked each receipt.
-import { hideableMsat, isHidden, moneyMsat } from "../amounts.mjs";
+import { hideableMsat, isHidden, money, moneyMsat } from "../amounts.mjs";
 import { address, button, card, details, el, facts, field, folded, notice, qr, typed } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
-import { firstDevice, grouped, moment, quoted, until, withoutCommands } from "../words.mjs";
+import { firstDevice, grouped, moment, quoted, until, visible, withoutCommands } from "../words.mjs";
 import { channelWallets, hindrances } from "./channels.mjs";
 import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
+import { withAnyRate } from "./own-rate.mjs";
 import { numberCard } from "./payment.mjs";
-import { typedAmount, unitChoice } from "./send.mjs";
-import { claim } from "./spend.mjs";
+import { quoteView, typedAmount, unitChoice } from "./send.mjs";
+import { claim, payeeProof } from "./spend.mjs";
 import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
 const large = (text) => el("p", { class: `amount ${text.length > 19 ? "longest" : text.length > 14 ? "long" : ""}` }, el("span", {}, text));
 const code = (text) => text && el("code", {}, text);
-const claims = ({ words, note }) => [claim("spend.invoice-says", words), note !== words && claim("spend.note", note)];
+const claims = ({ address: name, issuer, words, note }) => [
+  claim("spend.name", name), claim("offer.issuer", issuer), claim("spend.invoice-says", words), note !== words && claim("spend.note", note),
+];
+
+// Review a transaction for the same bill: a swap for an invoice, or a payment to the address of a link.
+const onChain = (app, order) => async () => {
+  const found = await withAnyRate((rate) => app.phone.act("draft", Object.assign(order, rate && { rate })));
+  await app.go("review", { ...found, order }, { replace: true });
+};
 
 // The first device's last answer about each payment and invoice, so that no view waits for it.
 const known = new Map();
@@ -32,11 +41,13 @@ export function payInvoice(app, one) {
     await app.go("channel-payment", { wallet: one.wallet, holder, id: payment });
   };
   return {
-    title: t("pay-invoice.title"),
+    title: t(one.offer_id ? "pay-offer.title" : "pay-invoice.title"),
     lead: t("pay-invoice.lead"),
     back: app.back,
     body: [
-      card(large(moneyMsat(one.amount_msat)), el("div", { class: "claims" }, claims(one)), address(one.to)),
+      one.after && notice("warn", t("source.second")),
+      card(large(moneyMsat(one.amount_msat)), el("div", { class: "claims" }, claims(one)), address(one.to), payeeProof(one)),
+      one.address && notice("warn", t("source.unproven", { first: firstDevice() })),
       card(facts([
         [t("lightning.fee"), t("lightning.fee.expected", { amount: moneyMsat(one.fee_msat) })],
         [t("lightning.fee.cap"), moneyMsat(one.max_fee_msat)],
@@ -45,17 +56,33 @@ export function payInvoice(app, one) {
       notice("info", t("pay-invoice.rules", { name: quoted(one.holder) })),
       details(el("p", { class: "soft" }, t("pay-invoice.checked", { first: firstDevice() })), facts([[t("lightning.hash"), code(one.hash)]])),
     ],
-    acts: [button(t("pay-invoice.confirm"), pay, "yes key"), button(t("do.cancel"), app.home, "no")],
+    acts: [button(t("pay-invoice.confirm"), pay, "yes key"), one.hasAddress && button(t("source.on-chain"), onChain(app, one.order), "no"), button(t("do.cancel"), app.home, "no")],
   };
 }
 
-export function noChannel(app, { why, order }) {
-  const swap = async () => app.go("review", { ...(await app.phone.act("draft", order)), order }, { replace: true });
+// Each invoice of an offer or an address is new, so only the owner can tell a second payment from a repeat.
+export function paidSource(app, { earlier, to, order, wallet, hasAddress }) {
+  const { holder, id, is_by_channel: isByChannel, may_repeat: mayRepeat } = earlier;
+  const open = () => app.go(isByChannel ? "channel-payment" : "payment", { wallet, holder, id }, { replace: true });
+  const again = async () => app.go(...await quoteView(app, order, { hasAddress, after: id }), { replace: true });
+  return {
+    title: t("repeat.title"),
+    lead: t(mayRepeat ? "source.repeat" : "source.repeat.open"),
+    back: app.back,
+    body: [card(
+      large(money(earlier.amount_sats)),
+      to.startsWith("offer:") ? address(to) : claim("spend.name", to),
+      facts([[t("repeat.started"), moment(earlier.created_ms)], [t("spend.wallet"), visible(holder)]]))],
+    acts: [(isByChannel || holder === wallet) && button(t("repeat.show"), open), mayRepeat && button(t("repeat.again"), again, "no")],
+  };
+}
+
+export function noChannel(app, { why, order, hasAddress }) {
   return {
     title: t("no-channel.title"),
     back: app.back,
-    body: [notice("warn", why), el("p", {}, t("no-channel.lead", { name: quoted(order.wallet) }))],
-    acts: [button(t("no-channel.swap"), swap), button(t("do.cancel"), app.home, "no")],
+    body: [notice("warn", why), el("p", {}, t(hasAddress ? "no-channel.address" : "no-channel.lead", { name: quoted(order.wallet) }))],
+    acts: [button(t(hasAddress ? "source.on-chain" : "no-channel.swap"), onChain(app, order)), button(t("do.cancel"), app.home, "no")],
   };
 }
 
@@ -71,7 +98,7 @@ export function channelPayment(app, { wallet, holder, id }) {
       fault && notice("warn", t("history.old"), " ", fault),
       reason && el("p", { class: "claim" }, rich("lightning.reason", { text: el("bdi", {}, quoted(reason)) })),
       one.number && stage === "waiting" && numberCard(one.number),
-      el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), feeFacts(one, tone)),
+      el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), payeeProof(one, one.address), feeFacts(one, tone)),
       el("small", {}, one.preimage ? t("lightning.receipt.checked") : !app.state.desk && t("payment.reported", { first })),
       details(facts([
         [t("payment.receipt"), code(one.preimage)],

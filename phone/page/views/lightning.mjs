@@ -3,8 +3,8 @@
 import { hideableMsat, isHidden } from "../amounts.mjs";
 import { address, button, el, facts, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { moment, visible } from "../words.mjs";
-import { claim } from "./spend.mjs";
+import { moment, short, visible } from "../words.mjs";
+import { claim, payeeProof } from "./spend.mjs";
 import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
 const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
@@ -37,7 +37,11 @@ function feeOf(one, tone) {
 
 export const feeFacts = (one, tone) => facts([[t("lightning.fee"), feeOf(one, tone)]]);
 
-export const invoiceLines = (one, tone) => [one.words !== one.note && claim("spend.invoice-says", one.words), address(one.to), feeFacts(one, tone)];
+export const invoiceLines = (one, tone) => [
+  claim("offer.issuer", one.issuer), one.words !== one.note && claim("spend.invoice-says", one.words), address(one.to), payeeProof(one, one.address), feeFacts(one, tone),
+];
+
+const sourceOf = (one) => (one.offer_id ? t("offer.short", { id: short(one.offer_id) }) : one.address && t("source.claimed", { name: visible(one.address) }));
 
 export function lightningButtons(app, { wallet, holder }) {
   const { send = app.state.role === "node" } = app.state.may ?? {};
@@ -46,18 +50,19 @@ export function lightningButtons(app, { wallet, holder }) {
     button(t("lightning.create"), () => app.go("new-invoice", { wallet, holder }), "no"));
 }
 
-function item({ tone, title, msat, status, atMs, open }) {
+function item({ tone, title, msat, status, atMs, source, open }) {
   return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: open },
     el("span", { class: "mark" }, icon(ICONS[tone])),
     el("span", { class: "name" }, el("bdi", {}, visible(title))), " ",
     el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${isHidden() ? "" : (SIGNS[tone] ?? "")}${hideableMsat(msat, tone === "in" ? Math.floor : Math.ceil)}`), " ",
     el("span", { class: "status" }, status), " ",
-    el("time", {}, moment(atMs))));
+    el("time", {}, moment(atMs)),
+    source && [" ", el("small", { class: "source" }, source)]));
 }
 
 export function lightningActivity(app, { wallet, holder, payments, invoices }) {
   const paid = payments.map((one) => ({
-    tone: toneOf(stageOfChannelPayment(one)), title: one.note || one.words || t("lightning.payment"), msat: one.amount_msat, atMs: one.created_ms,
+    tone: toneOf(stageOfChannelPayment(one)), title: one.note || one.words || t("lightning.payment"), msat: one.amount_msat, atMs: one.created_ms, source: sourceOf(one),
     status: t(`stage.${stageOfChannelPayment(one)}.short`), open: () => app.go("channel-payment", { wallet, holder, id: one.id }),
   }));
   const asked = invoices.map((one) => ({

@@ -11,7 +11,7 @@ import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { cancelRefused } from "./refusing.mjs";
 import { speedUp } from "./replace.mjs";
-import { claim, feeRows, invoiceClaims } from "./spend.mjs";
+import { claim, feeRows, invoiceClaims, requestProof } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
@@ -110,13 +110,13 @@ function summary(one, value) {
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
-    one.isByChannel && one.request && [invoiceClaims(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
+    one.isByChannel && one.request && [invoiceClaims(one.request), requestProof(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
     !one.request?.channel_payment && one.invoice && invoiceLines(one.invoice, tone),
     !one.isByChannel && facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),
     toneOf(one.stage) === "open" && one.isLive && el("p", { class: "match" }, el("small", {}, t("payment.match-words")), " ", el("b", {}, one.request.match_words)));
 }
 
-const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), claim("spend.name", name), to && address(to)];
+const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), !/^offer:[0-9a-f]{64}$/.test(name) && claim("spend.name", name), to && address(to)];
 
 function cancellationFee({ stage, payment }) {
   const attempt = ["cancelling", "cancelled"].includes(stage) && payment.attempts.findLast((one) => one.role === "cancel");

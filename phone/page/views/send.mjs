@@ -86,18 +86,30 @@ function amountCard(form, held) {
   return card(field("amount", t("send.amount"), form.max ? t("send.max.hint") : available, props, [units, held.available_sats > 0 && button(t("send.max"), max, "quiet small")]));
 }
 
-// A swap would be wrong after these, or would fail in the same way.
-const FINAL = ["already-paid", "invoice-already-paid", "invoice-already-funded", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note"];
+// A transaction would be wrong after these, or would fail in the same way.
+const FINAL = [
+  "already-paid", "invoice-already-paid", "invoice-already-funded", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note", "draft-mismatch",
+];
 
-// Return the view and its arguments for an invoice that channels might pay, or undefined for any other order.
+// Return the view and its arguments for a payment through channels. `after` is the equal payment that it may follow.
+export async function quoteView(app, order, { hasAddress, after }) {
+  const { wallet, to, note, amount } = order, found = await app.phone.act("quote-invoice", { wallet, to, note, amount, after });
+  return [found.earlier ? "paid-source" : "pay-invoice", { ...found, wallet, order, hasAddress, after }];
+}
+
+// The same for an order that channels might pay, or undefined for any other.
 async function byChannel(app, order) {
-  const { wallet, to, note } = order;
-  if (!hasChannels() || order.amount || order.everything || !(await app.phone.act("read-payee", { wallet, to })).is_invoice) return undefined;
+  const payee = await app.phone.act("read-payee", { wallet: order.wallet, to: order.to }), hasAddress = payee.has_offer;
+  if (payee.is_source || payee.is_blinded) {
+    if (order.everything) throw new Failure(t("source.no-max"), { field: "amount" });
+    return quoteView(app, order, {});
+  }
+  if (!hasChannels() || order.everything || !(hasAddress || (payee.is_invoice && !order.amount))) return undefined;
   try {
-    return ["pay-invoice", { ...(await app.phone.act("quote-invoice", { wallet, to, note })), wallet }];
+    return await quoteView(app, order, { hasAddress });
   } catch (error) {
-    if (FINAL.includes(error.code)) throw error;
-    return ["no-channel", { why: error.message, order }];
+    if (FINAL.includes(error.code) && error.problem !== "payee") throw error;
+    return ["no-channel", { why: error.message, order, hasAddress }];
   }
 }
 

@@ -8,7 +8,7 @@ import { lockWarning } from "./lock-time.mjs";
 // A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
 export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
 
-const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t(to.startsWith("node:") ? "lightning.first" : "spend.first"));
+const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t({ node: "lightning.first", offer: "offer.first" }[to.split(":")[0]] ?? "spend.first"));
 
 // The amount and each payee. `about` stands between the amount and the address, or after a list.
 export function payees({ payments, sent_sats: sent }, about) {
@@ -46,7 +46,15 @@ export const detailRows = (one) => [
 
 export const invoicesOf = (one) => (one.channel_payment ? [one.channel_payment] : one.invoices ?? []);
 
-export const invoiceClaims = (one) => invoicesOf(one).map((invoice) => claim("spend.invoice-says", invoice.words));
+export const invoiceClaims = (one) => invoicesOf(one).map((invoice) => [claim("offer.issuer", invoice.issuer), claim("spend.invoice-says", invoice.words)]);
+
+// What this device has proven of an invoice's payee. `name` is what somebody else calls it, such as a Lightning address.
+export function payeeProof(invoice, name) {
+  const keys = invoice.offer_id ? ["proof.offer"] : [invoice.is_blinded ? "proof.blinded" : name && "proof.node", name && "proof.name"];
+  return keys.some(Boolean) && el("small", { class: name && "of-name" }, keys.filter(Boolean).map((key) => t(key)).join(" "));
+}
+
+export const requestProof = (one) => invoicesOf(one).length === 1 && one.payments.length === 1 && payeeProof(invoicesOf(one)[0], one.payments[0].unverified_name);
 
 function warningLines(one) {
   const { unusual_fee: fee, locked, replaces } = one;

@@ -4,7 +4,7 @@ import { approval, number, overrule } from "./approval.mjs";
 import { channels } from "./channels.mjs";
 import { history } from "./history.mjs";
 import { home } from "./home.mjs";
-import { channelPayment, invoice, newInvoice, noChannel, payInvoice } from "./invoices.mjs";
+import { channelPayment, invoice, newInvoice, noChannel, paidSource, payInvoice } from "./invoices.mjs";
 import { payment } from "./payment.mjs";
 import { receive, request } from "./receive.mjs";
 import { bump, cancel } from "./replace.mjs";
@@ -14,5 +14,6 @@ import { settings, update } from "./settings.mjs";
 
 export const WALLET_VIEWS = {
   alarm, approval, bump, cancel, channels, history, home, invoice, number, overrule, payment, receive, request, review, send, settings, update,
-  "channel-payment": channelPayment, "new-invoice": newInvoice, "no-channel": noChannel, "overrule-draft": overruleDraft, "pay-invoice": payInvoice,
+  "channel-payment": channelPayment, "new-invoice": newInvoice, "no-channel": noChannel, "overrule-draft": overruleDraft,
+  "paid-source": paidSource, "pay-invoice": payInvoice,
 };

@@ -18,6 +18,7 @@ from cluster.errors import StateError, UsageError
 from cluster.protocol.inputs.dates import until_ms
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, without_marks
+from cluster.protocol.inputs.sources import names_source
 from cluster.signer.judge.grants import MAX_AHEAD_MS, GrantBody, sign_grant
 from cluster.signer.node.node import Node
 from policy.explaining.grant_demands import grant_demands
@@ -83,6 +84,12 @@ def signing_roles(node: Node, form: Json) -> list[str]:
 def _payee(form: Json, network: str) -> bytes:
     text = without_marks(text_of(form, "to")).strip().encode(errors="replace").decode()
     with at_field("to"):
+        if names_source(text) or text.startswith("offer:"):  # no phone is a member of a channel wallet
+            raise UsageError(
+                "this phone takes no part in payments through channels; "
+                "make a grant for the payee's offer on the computers that hold them",
+                code="invalid-field",
+            )
         return read_policy_payee(text, Network(network), "To").script
 
 

@@ -1,7 +1,8 @@
 """Paying and being paid through channels, on a phone or in the dashboard.
 
 The first device may lie. So every amount and payee that is shown comes from this device's own reading of the invoice,
-and a payment counts as paid only with the preimage of that invoice's hash.
+and a payment counts as paid only with the preimage of that invoice's hash. An offer's invoice must belong to the offer
+that was entered. Nothing ties an invoice to a Lightning address, which therefore stays a claim.
 """
 
 from __future__ import annotations
@@ -11,21 +12,31 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Protocol
 
-from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
+from cluster.errors import ClusterError, Misbehaviour, PeerError, StateError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, fields_of
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, form_sats, form_text
+from cluster.protocol.inputs.sources import Source
+from cluster.protocol.messages.hello import too_old_text
+from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from taproot import Invoice, Network
+from taproot.invoices import NotProven, read_invoice
 
 __all__ = ["Ask", "InvoiceActs"]
 
 _MAX_DESCRIPTION_CHARS = 150
 """An invoice holds 639 bytes, and a character may take four."""
+
+_TOO_OLD = frozenset({"upgrade-needed", "invalid-field", "unknown-verb"})
+"""How an older first device, node and wallet service refuse a request that they cannot read."""
+
+_PLAIN_ASKS = 30
+"""How many requests then go without `READS_BLINDED`."""
 
 
 class Ask(Protocol):
@@ -42,6 +53,8 @@ class InvoiceActs:
         self._network_of, self._ask = network_of, ask
         self.wallets: list[Facts] = []
         self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
+        self._confirmed: dict[str, str] = {}
+        self._plain_asks = 0
 
     async def answer(self, act: wallet_acts.AboutInvoices) -> Facts:
         """Answer an act that needs no proof of the owner."""
@@ -49,7 +62,7 @@ class InvoiceActs:
             case wallet_acts.GetLightning():
                 return await self.overview(act.wallet, fresh=act.fresh)
             case wallet_acts.QuoteInvoice():
-                return await self.quote(act.wallet, act.to, act.note)
+                return await self.quote(act.wallet, act.to, act.note, act.amount, act.after)
             case wallet_acts.GetChannelPayment():
                 return await self.payment(act.wallet, act.holder, act.payment)
             case wallet_acts.MakeInvoice():
@@ -61,21 +74,54 @@ class InvoiceActs:
     async def overview(self, name: str, *, fresh: bool) -> Facts:
         """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""
         if fresh:
-            shown = await self._ask(name, payloads.GetLightning(), payloads.LightningShown)
+            shown = await self._ask_payments(name, payloads.GetLightning(), payloads.LightningShown)
             self.wallets = [self._wallet_facts(name, wallet) for wallet in shown.wallets]
         return {"wallets": self.wallets}
 
-    async def quote(self, name: str, to: str, note: str) -> Facts:
+    async def quote(self, name: str, to: str, note: str, amount: str = "", after: str | None = None) -> Facts:
         """Return what the owner reviews before `pay`, which only the newest quote allows."""
         self._quoted = {}
         network, note = self._network_of(name), form_text(note, "note", MAX_NOTE_CHARS)
-        invoice = parse_invoice(Typed.read(to, "", network).to, network)
+        if (typed := Typed.payee(to, network)).source is not None:
+            asked = payloads.QuoteSource(typed.text, _agreed_msat(typed.source, amount), after)
+            return await self._quote_source(name, typed.source, asked, note)
+        invoice = parse_invoice(Typed.read(to, amount, network).to, network)
         quoted = await self._ask(name, payloads.QuoteInvoice(invoice.text), payloads.InvoiceQuoted)
         wish = payloads.PayQuoted(quoted.holder, quoted.token, invoice.text, quoted.max_fee_msat, note)
+        return self._offer(name, wish, invoice, quoted.fee_msat)
+
+    async def _quote_source(self, name: str, source: Source, asked: payloads.QuoteSource, note: str) -> Facts:
+        try:
+            found = (await self._ask(name, asked, payloads.SourceQuoted)).found
+        except ClusterError as error:
+            if error.code in _TOO_OLD:
+                raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
+            if error.code == "invalid-amount":  # its text has the payee's range
+                error.facts = {"field": "amount", "problem": "payee"}
+            raise
+        self._plain_asks = 0
+        if isinstance(found, payloads.EqualPayment):
+            return {"spend": "", "earlier": fields_of(found), "to": source.name}
+        invoice, offer_id = self._read(name, found.invoice), source.id if source.offer else b""
+        if invoice.offer_id != offer_id or asked.amount_msat not in (None, invoice.amount_msat):
+            raise Misbehaviour(
+                "the first device sent an invoice for another payee or amount than you entered; it may be compromised",
+                code="draft-mismatch",
+            )
+        wish = payloads.PaySource(found.holder, found.token, invoice.text, found.max_fee_msat, note, asked)
+        return self._offer(name, wish, invoice, found.fee_msat) | {"address": "" if offer_id else source.name}
+
+    def _offer(self, name: str, wish: payloads.PayQuoted, invoice: Invoice, fee_msat: int) -> Facts:
         quote_id = secrets.token_hex(16)
         self._quoted = {quote_id: (name, wish)}
-        fees = {"fee_msat": min(quoted.fee_msat, quoted.max_fee_msat), "max_fee_msat": quoted.max_fee_msat}
-        return {**_invoice_facts(invoice), **fees, "spend": quote_id, "holder": quoted.holder, "note": note}
+        fees = {"fee_msat": min(fee_msat, wish.max_fee_msat), "max_fee_msat": wish.max_fee_msat}
+        return {
+            **_invoice_facts(invoice),
+            **fees,
+            "spend": quote_id,
+            "holder": wish.holder,
+            "note": wish.note,
+        }
 
     def has_quote(self, quote_id: str) -> bool:
         """Return True if `pay` can confirm this quote."""
@@ -92,12 +138,13 @@ class InvoiceActs:
             raise PeerError(f"{error}; it may have started anyway", code="outcome-unknown") from None
         if payment.invoice != wish.invoice:
             raise _about_another("payment")
+        self._confirmed[payment.id] = wish.invoice
         return {"holder": wish.holder, "payment": payment.id}
 
     async def payment(self, name: str, holder: str, payment_id: str) -> Facts:
         """Fetch one payment."""
         wish = payloads.GetChannelPayment(holder, payment_id)
-        payment = await self._ask(name, wish, payloads.ChannelPaymentShown)
+        payment = await self._ask_payments(name, wish, payloads.ChannelPaymentShown)
         if payment.id != payment_id:
             raise _about_another("payment")
         return self._payment_facts(name, payment)
@@ -126,6 +173,21 @@ class InvoiceActs:
             raise _about_another("invoice")
         return {**facts, "qr": _qr_rows(shown.invoice)}
 
+    async def _ask_payments(
+        self, name: str, wish: payloads.GetLightning | payloads.GetChannelPayment, kind: type[Wanted]
+    ) -> Wanted:
+        if self._plain_asks <= 0:
+            try:
+                return await self._ask(
+                    name, READS_BLINDED.put(wish, content=True, readers=[TAIL_REVISION]), kind
+                )
+            except ClusterError as error:
+                if error.code not in _TOO_OLD:
+                    raise
+                self._plain_asks = _PLAIN_ASKS
+        self._plain_asks -= 1
+        return await self._ask(name, wish, kind)
+
     def _wallet_facts(self, name: str, wallet: payloads.LightningWalletShown) -> Facts:
         return {
             **fields_of(wallet),
@@ -134,27 +196,42 @@ class InvoiceActs:
         }
 
     def _payment_facts(self, name: str, payment: payloads.ChannelPaymentShown) -> Facts:
+        if self._confirmed.get(payment.id, payment.invoice) != payment.invoice:
+            raise _about_another("payment")
         invoice, preimage = self._read(name, payment.invoice), (payment.preimage or "").zfill(64)
         is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
         receipt = {"preimage": preimage if is_paid else None}
-        return {**fields_of(payment), **_invoice_facts(invoice), **receipt}
+        address = "" if invoice.offer_id else SHOWN_ADDRESS.get(payment) or ""
+        return {**fields_of(payment), **_invoice_facts(invoice), **receipt, "address": address}
 
     def _own_facts(self, name: str, shown: payloads.OwnInvoiceShown) -> Facts:
         return {**fields_of(shown), **_invoice_facts(self._read(name, shown.invoice))}
 
     def _read(self, name: str, text: str) -> Invoice:
         try:
-            invoice = parse_invoice(text, self._network_of(name))
-        except UsageError:
+            invoice = read_invoice(text, self._network_of(name))
+        except NotProven:
             invoice = None
-        if invoice is None or invoice.text != text:  # a link could also name an address
+        if invoice is None or invoice.text != text:
             raise PeerError("the first device sent an invalid invoice", code="malformed-reply")
         return invoice
 
 
+def _agreed_msat(source: Source, amount: str) -> int | None:
+    msat = 1000 * (form_sats(amount) or 0) or source.msat
+    if msat is None and source.offer is not None:  # or the first device would choose it
+        raise amount_error("empty")
+    if source.msat not in (None, msat):
+        raise amount_error("differs")
+    return msat
+
+
 def _invoice_facts(invoice: Invoice) -> Facts:
     return {
-        "to": f"node:{invoice.payee.hex()}",
+        "to": invoice.payee_name,
+        "offer_id": invoice.offer_id.hex(),
+        "is_blinded": invoice.is_blinded,
+        "issuer": payee_name(invoice.issuer),
         "amount_msat": invoice.amount_msat,
         "words": payee_name(invoice.words),
         "hash": invoice.payment_hash.hex(),

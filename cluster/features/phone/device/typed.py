@@ -14,6 +14,7 @@ from cluster.protocol.inputs.destinations import (
     with_invoice,
 )
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, without_marks
+from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
 from taproot import CHANGE, NODE, Invoice, Network, Spend, SpendOutput, least_sats, script_to_address
 from taproot.uri import is_link, read_link
 
@@ -34,11 +35,15 @@ class Typed:
     is_invoice: bool = False
     linked: Invoice | None = field(default=None, compare=False)
     """The invoice that the link offers besides its address."""
+    source: Source | None = field(default=None, compare=False)
+    """The offer, Lightning address or LNURL in `text`. `script` is empty unless a link also has an address."""
+    text: str = field(default="", compare=False)
+    is_blinded: bool = False
 
     @property
     def bill(self) -> str:
         """The payee for the first device, which must know both halves of a link to pay only one."""
-        return with_invoice(self.to, self.linked)
+        return self.text or with_invoice(self.to, self.linked)
 
     @classmethod
     def read(cls, to: str, amount: str, network: Network, *, everything: bool = False) -> Typed:
@@ -48,6 +53,8 @@ class Typed:
         is 0 and the payee gets all that is available.
         """
         payee, entered = cls.payee(to, network), form_sats(amount)
+        if not payee.script:  # this device would sign a swap for a payee that the first device chose
+            raise UsageError("only a Lightning channel can pay this from here", code="no-channel-wallet")
         if payee.is_invoice and (entered or everything or not payee.sats):
             raise amount_error("invoice")
         if everything and payee.sats:
@@ -62,23 +69,48 @@ class Typed:
 
     @classmethod
     def payee(cls, text: str, network: Network) -> Typed:
-        """Parse an invoice, address or `bitcoin:` URI. `sats` is 0 if it has no amount. Raise UsageError."""
+        """Parse an invoice, its source, an address or a link. `sats` is 0 if it has no amount. Raise UsageError."""
         text = without_marks(text).strip().encode(errors="replace").decode()  # C code rejects lone surrogates
         with at_field("to"):
+            if names_source(text):
+                named = read_source(text, network)
+                sats, rest = divmod(named.msat or 0, 1000)
+                return cls(named.name, b"", 0 if rest else sats, source=named, text=text)
             if names_invoice(text):
                 invoice = parse_invoice(text, network)
                 note = payee_name(invoice.words)
                 return cls(
-                    invoice.text, NODE + invoice.payee, invoice.amount_sats, note=note, is_invoice=True
+                    invoice.text,
+                    NODE + invoice.payee,
+                    invoice.amount_sats,
+                    note=note,
+                    is_invoice=True,
+                    is_blinded=invoice.is_blinded,
                 )
             place = read_destination(text, network, "To")
         note = payee_name(read_link(text).message) if is_link(text) else ""
         address = script_to_address(place.script, network) or ""
-        return cls(address, place.script, place.sats or 0, place.label, note, linked=place.invoice)
+        source = linked_source(text, network)
+        return cls(
+            address,
+            place.script,
+            place.sats or 0,
+            place.label,
+            note,
+            linked=place.invoice,
+            source=source,
+            text=text if source else "",
+        )
 
     def payee_facts(self, *, has_paid: bool) -> dict[str, object]:
         """Return the payee for the page. `has_paid` is True if this device has paid it before."""
         facts = {"to": self.to, "sats": self.sats or None, "name": self.name, "note": self.note}
+        if self.source is not None and not self.script:
+            facts |= {"is_source": True}
+        elif self.source is not None and self.source.offer is not None and self.linked is None:
+            facts |= {"has_offer": True}
+        elif self.is_blinded:
+            facts |= {"is_blinded": True}
         return {**facts, "is_invoice": self.is_invoice, "is_first": not has_paid}
 
     def check_dust(self) -> None:

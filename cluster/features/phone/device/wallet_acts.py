@@ -128,10 +128,12 @@ class GetLightning(AboutWallet, frozen=True, tag="lightning"):
 
 
 class QuoteInvoice(AboutWallet, frozen=True, tag="quote-invoice"):
-    """Prepare the payment of an invoice through channels."""
+    """Prepare the payment of an invoice, or of `amount` to a source of invoices, through channels."""
 
     to: Long
     note: Long = ""
+    amount: Short = ""
+    after: PaymentId | None = None
 
 
 class GetChannelPayment(AboutWallet, frozen=True, tag="channel-payment"):

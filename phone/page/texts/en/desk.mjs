@@ -100,7 +100,7 @@ export default {
   "desk.sends-elsewhere.person": "Treasurers approve payments, and start none. Payments and batches are started on {first}, or on another device that holds a key share.",
   "desk.sends-elsewhere.manual": "This device starts no payments. Payments and batches are started on one of the wallet’s clients.",
   "desk.sends-elsewhere.viewer": "This device only looks and receives. Payments and batches are started on {first}, or on another device that holds a key share.",
-  "desk.send.to.hint": "Payee's name, address or Lightning invoice",
+  "desk.send.to.hint": "Payee's name, address, invoice or offer",
   "desk.payee-count": { one: "{number} payee", other: "{number} payees" },
 
   "desk.payees.loading": "Reading the payees…",

@@ -8,6 +8,10 @@ export default {
   "grant.to.hint": "Take it from the payee, not from another device of this wallet.",
   "grant.sum": "Total amount",
   "grant.payments": "Number of payments",
+  "grant.payments.any": "Any",
+  "grant.fees": "Lightning fees",
+  "grant.fees.included": "Included in the total",
+  "grant.ends": "Ends",
   "grant.until": "Last day",
   "grant.utc": "{day} (UTC)",
   "grant.over": "Expired",
@@ -26,5 +30,6 @@ export default {
   "grant.confirm": "Confirm the grant",
 
   "asked.grant": "Your grant {id} covers this. A phone still needs your passkey.",
+  "asked.grant-used": "Your grant for this offer has ended, or has too little left for this amount and its fee.",
   "asked.grant-clock": "Your grant {id} covers this once the time is confirmed.",
 };

@@ -209,6 +209,7 @@ export default {
 
   "approval.title": "{name} asks to send",
   "approval.title.own": "You asked to send",
+  "approval.unverified.invoice": "Words of the requester or payee, not verified",
   "approval.unverified": "Written by the requester, not verified",
   "approval.match-words": "Match words: compare with the requester",
   "approval.wrong": "Something is wrong",

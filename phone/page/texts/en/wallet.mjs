@@ -48,7 +48,7 @@ export default {
 
   "send.title": "Send from “{wallet}”",
   "send.to": "To",
-  "send.to.hint": "Address or Lightning invoice",
+  "send.to.hint": "Address, invoice or offer",
   "send.to.empty": "Paste or scan the address that the payee gave you.",
   "send.paste": "Paste",
   "send.no-paste": "Nothing could be pasted. Copy the address first, or hold your finger on the field.",

@@ -1,0 +1,56 @@
+"""Makes the orders by which a device pays an offer, a Lightning address or an LNURL: one to quote, one to store."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from assent._client.channels.payments.choosing import Via
+from assent._client.lightning.sources import source_bill, sourced_order, with_fetched
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.following import synced_earlier
+from assent._client.payments.order import Order
+from assent._client.payments.plan import StalePlan
+from assent._client.state import SyncedWallet
+from cluster.errors import UsageError
+from cluster.protocol.inputs.sources import read_source
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.invoice_payloads import MAX_SHOWN_CHARS, EqualPayment, PaySource, QuoteSource
+from taproot.invoices import read_invoice
+
+__all__ = ["confirmed_order", "fetched_order"]
+
+
+def fetched_order(command: PaymentCommand, wish: QuoteSource) -> Order | EqualPayment:
+    """Return the order for a new invoice, or else the payment that the request repeats."""
+    source = read_source(wish.source, command.wallet.book.wallet.network)
+    bill = source_bill(Order(PaymentKind.INVOICE, again=wish.after is not None), source, wish.amount_msat)
+    if (equal := _equal_payment(command.wallet, bill, wish.after)) is not None:
+        return equal
+    order = sourced_order(command, bill, source, wish.amount_msat, is_named=False, via=Via.CHANNEL)
+    if order.invoice is not None and len(order.invoice.text) > MAX_SHOWN_CHARS:
+        raise UsageError(
+            "the payee's invoice is too long for this app; pay it in a terminal", code="relay-too-large"
+        )
+    return order
+
+
+def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Order:
+    """Return `order` for the invoice that was quoted. Raise StalePlan if an equal payment has started since."""
+    asked = wish.asked
+    source = read_source(asked.source, wallet.book.wallet.network)
+    order = replace(order, again=asked.after is not None, is_key_random=True)
+    bill = source_bill(order, source, asked.amount_msat, wish.max_fee_msat)
+    if _equal_payment(wallet, bill, asked.after) is not None:
+        raise StalePlan("an equal payment has started since this one was reviewed; nothing more was paid")
+    return with_fetched(bill, source, read_invoice(wish.invoice))
+
+
+def _equal_payment(wallet: SyncedWallet, bill: Order, after: str | None) -> EqualPayment | None:
+    """Return the payment that a bill repeats. The wish to pay again holds for one payment, so an old screen cannot."""
+    if (earlier := synced_earlier(wallet, replace(bill, again=False))) is None:
+        return None
+    record, may_repeat = earlier.payment.record, synced_earlier(wallet, replace(bill, again=True)) is None
+    if may_repeat and record.id.hex() == after:
+        return None
+    sats, is_by_channel = record.outputs[0].sats, earlier.payment.channel is not None
+    return EqualPayment(earlier.wallet, record.id.hex(), sats, record.at_ms, is_by_channel, may_repeat)
