@@ -402,9 +402,8 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
     if name == "is_signer_payee":  # only rules that name an invoice's signer use it
-        text = tier(
-            f"when: {{pays_only: ['script:ff{BY_CHANNEL.spend.invoices[0].payee.hex()}']}}\n    then: approve"
-        )
+        signer = BY_CHANNEL.spend.invoices[0].payee.hex()
+        text = tier(f"when: {{by_channel: true, pays_only: ['script:ff{signer}']}}\n    then: approve")
         assert judge(profile(text), replace(BY_CHANNEL, is_signer_payee=True)).outcome is Outcome.APPROVE
         assert judge(profile(text), replace(BY_CHANNEL, **change_)).outcome is Outcome.REFUSE
         return
