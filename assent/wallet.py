@@ -371,7 +371,7 @@ class Wallet(WalletAccess):
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
             if names_source(invoice, skips_address=True):
-                from assent._client.lightning.sources import sourced_order
+                from assent._client.channels.payments.sources import sourced_order
 
                 source = read_source(invoice, network)
                 order = sourced_order(command, order, source, amount_msat, via=way, max_fee_msat=max_fee_msat)

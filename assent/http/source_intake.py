@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.sources import offer_invoice, source_bill, with_fetched
 from assent._client.channels.stored_capacity import read_totals
 from assent._client.channels.warnings import ChannelWarningCode
 from assent._client.lightning.lnurl_fetching import fetch_invoice
-from assent._client.lightning.sources import offer_invoice, source_bill, with_fetched
 from assent._client.payments.accepting import Accepted, Submission, accepted_before
 from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet

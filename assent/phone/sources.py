@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from assent._client.channels.payments.choosing import Via
-from assent._client.lightning.sources import source_bill, sourced_order, with_fetched
+from assent._client.channels.payments.sources import source_bill, sourced_order, with_fetched
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.order import Order

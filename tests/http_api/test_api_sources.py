@@ -142,7 +142,7 @@ def test_bad_input_stores_nothing_and_leaves_the_key_free(api):
         ({"amount_msat": None}, "invalid-amount"),
         ({"amount_msat": 1}, "invalid-amount"),
         ({"invoice": api.server.lnurl[:-1]}, "invalid-lnurl"),
-        ({"invoice": shop.offer(expires_s=1)}, "invalid-offer"),
+        ({"invoice": shop.offer(expires_s=1)}, "unusable-offer"),
         ({"invoice": shop.offer(2 * MSAT)}, "amounts-differ"),
         ({"invoice": api.purse.cluster.peer_invoice(2 * MSAT)[0]}, "amounts-differ"),
         (

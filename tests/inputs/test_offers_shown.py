@@ -50,7 +50,7 @@ def test_a_blinded_invoice_says_that_its_key_names_nobody(show):
 
 
 def test_a_damaged_offer_another_network_and_a_forged_invoice_are_refused(show):
-    assert "invalid-offer" in str(show(OFFER[:-9], "--json", exits=2))
-    assert "invalid-offer" in str(show(OFFER, "--json", "--network", "mainnet", exits=2))
+    assert "unusable-offer" in str(show(OFFER[:-9], "--json", exits=2))
+    assert "unusable-offer" in str(show(OFFER, "--json", "--network", "mainnet", exits=2))
     false = forged(SHOP.invoice(OFFER), {offer_invoices.HASH: bytes(32)})
     assert "invalid-invoice" in str(show(false, "--json", exits=2))

@@ -10,7 +10,6 @@ from money.test_channels_shown import SECRET
 from money.test_one_bill_one_payment import ADDRESS, FEE, SATS, made, purse, refusal, times_paid  # noqa: F401
 from msgspec import structs
 from worlds.btcd import MINER
-from worlds.http_api import FRIEND
 from worlds.lnurl_server import WELL_KNOWN, encoded, lnurl_server
 from worlds.offers import Issuer, invoice_error
 from worlds.onion_relays import Shop
@@ -19,7 +18,7 @@ from worlds.provider import Provider
 import assent
 from assent._client.channels.payments import requests
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
-from assent._client.lightning.sources import repeated_order, source_bill, sourced_order
+from assent._client.channels.payments.sources import repeated_order, source_bill, sourced_order
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -29,7 +28,7 @@ from cluster.protocol.inputs.sources import read_source
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.notes import read_note
 from lightning.onion.messages import INVOICE, INVOICE_ERROR
-from taproot import Network
+from taproot import Network, script_to_address
 
 MSAT, AMOUNT = 1000 * SATS, f"{SATS}sat"
 PAID = "already-paid", "already_paid"
@@ -189,9 +188,9 @@ def test_a_false_answer_for_an_offer_stores_nothing(purse, shop):
 def test_bad_input_gets_one_line_and_reaches_no_member(purse, shop, server):
     offer, known = shop.offer(MSAT), len(purse.cluster.payments)
     for words, code in (
-        ([shop.offer(MSAT, expires_s=1_000)], "invalid-offer"),
-        ([Issuer(network=Network.MAINNET).offer(MSAT)], "invalid-offer"),
-        ([offer[:-9]], "invalid-offer"),
+        ([shop.offer(MSAT, expires_s=1_000)], "unusable-offer"),
+        ([Issuer(network=Network.MAINNET).offer(MSAT)], "unusable-offer"),
+        ([offer[:-9]], "unusable-offer"),
         ([shop.offer()], "invalid-amount"),
         ([offer, "5sat"], "amounts-differ"),
         ([link_of(shop.offer(5_000), "")], "invalid-amount"),
@@ -243,7 +242,8 @@ def test_only_one_half_of_a_link_is_paid(purse, shop, first):
     for words in ([link, "--wait", "0s"], [link, *FEE], ADDRESS):
         assert purse("pay", *words, fails=0 if first else 11)["outcome"] == "already_paid"
     assert times_paid(purse) == ((1, 0) if first else (0, 1))
-    assert purse("pay", link_of(offer, FRIEND))["outcome"] == "paid"
+    other = script_to_address(b"\x00\x14" + bytes(20), Network.REGTEST)
+    assert purse("pay", link_of(offer, other))["outcome"] == "paid"
 
 
 def test_a_links_invoice_comes_before_its_offer(purse, shop):
@@ -306,7 +306,7 @@ def test_a_program_pays_a_source_by_key(purse, payee):
 def test_a_lookup_does_not_grow_with_the_payments_to_a_source(purse, server):
     source, counts = read_source(server.address, Network.REGTEST), []
     with purse.opened() as (client, wallet):
-        for keys in (range(2), range(2, 40)):
+        for keys in (range(2), range(2, 80)):
             stored(client, wallet, *(fetched(client, wallet, server.address, str(key)) for key in keys))
             steps = []
             wallet.book._db.set_progress_handler(lambda steps=steps: steps.append(1), 1)
@@ -314,4 +314,4 @@ def test_a_lookup_does_not_grow_with_the_payments_to_a_source(purse, server):
                 repeated_order(wallet, source_bill(Order(PaymentKind.INVOICE), source, msat))
             wallet.book._db.set_progress_handler(None, 1)
             counts.append(len(steps))
-    assert counts[1] <= counts[0] + 20
+    assert counts[1] - counts[0] < len(keys)  # a scan takes several steps for each row

@@ -63,5 +63,5 @@ def decode(text: str, network: Network | None) -> InvoiceInfo | OfferInfo:
         return InvoiceInfo.of(read(text, network))
     except NotProven as error:
         if is_offer(text):
-            raise UsageError(str(error), code="invalid-offer") from None
+            raise UsageError(str(error), code="unusable-offer") from None
         raise UsageError(str(error), code="invalid-invoice") from None

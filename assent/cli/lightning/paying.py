@@ -85,7 +85,7 @@ def choose_half(
 ) -> tuple[PayeeList, Order, InvoiceOptions]:
     """Return the arguments as they are to pay a link's address, or changed to pay its offer or its invoice."""
     if (source := asked.payees[0].source) is not None:
-        from assent._client.lightning.sources import preferred_offer
+        from assent._client.channels.payments.sources import preferred_offer
 
         if fetched := preferred_offer(command, order, source, is_named=bool(options.wallet)):
             return PayeeList(), fetched, replace(options, via=None)
@@ -108,7 +108,7 @@ def pay_over_lightning(
     network, via, cap_msat = command.wallet.book.wallet.network, options.via, options.max_fee_msat
     order, is_named = replace(order, kind=PaymentKind.INVOICE), bool(options.wallet)
     if asked.source is not None:
-        from assent._client.lightning.sources import sourced_order
+        from assent._client.channels.payments.sources import sourced_order
 
         order = sourced_order(
             command, order, asked.source, asked.msat, is_named=is_named, via=via, max_fee_msat=cap_msat

@@ -6,9 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cluster.errors import UsageError
-from cluster.protocol.inputs.destinations import parse_link, read_destination
+from cluster.protocol.inputs.destinations import parse_link, payee_name, read_destination
 from cluster.protocol.inputs.lnurl import Lnurl, is_lnurl, read_lnurl
-from cluster.protocol.records.payments import MAX_NAME_CHARS
 from curve import tagged_hash
 from taproot import Network
 from taproot.invoices import NotProven, is_offer
@@ -75,11 +74,13 @@ def _is_bare(text: str) -> bool:
 def _read_bare(text: str, network: Network) -> Source:
     if is_lnurl(text):
         lnurl = read_lnurl(text)
-        if len(lnurl.shown) > MAX_NAME_CHARS:  # a name that is cut would hide its domain from the approvers
-            raise UsageError(f"the payee's name exceeds {MAX_NAME_CHARS} characters", code="invalid-lnurl")
+        if (
+            payee_name(lnurl.shown) != lnurl.shown
+        ):  # a name that is cut would hide its domain from the approvers
+            raise UsageError("this address is too long to store; ask for an invoice", code="invalid-lnurl")
         return Source(tagged_hash("assent/payment/lnurl", lnurl.text.encode()), lnurl.shown, lnurl)
     try:
         offer = read_offer(text, network)
     except NotProven as error:
-        raise UsageError(str(error), code="invalid-offer") from None
+        raise UsageError(str(error), code="unusable-offer") from None
     return Source(offer.offer_id, f"offer:{offer.offer_id.hex()}", None, offer, offer.price_msat or None)

@@ -147,7 +147,7 @@ def offer_invoice(offer: Offer, msat: int, network: Network, send: Callable[[byt
     try:
         request = write_request(offer, network, msat, int(time.time()), os.urandom(32))
     except NotProven as error:
-        raise UsageError(str(error), code="invalid-offer") from None
+        raise UsageError(str(error), code="unusable-offer") from None
     try:
         return read_reply(request, send(request))
     except NotProven as error:
