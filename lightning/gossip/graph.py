@@ -118,7 +118,7 @@ class Graph:
                 if not by_node[node]:
                     del by_node[node]
         for node in self.channels.pop(scid)[:2]:
-            if not self.has_node(node) and self.nodes.pop(node, None):
+            if not self.has_node(node) and self.nodes.pop(node, None) is not None:
                 self.changed.add(node)
         self.changed.add(scid)
 

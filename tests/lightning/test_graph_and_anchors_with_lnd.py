@@ -20,6 +20,7 @@ from lightning.gossip.pulling import BATCH
 from lightning.wire.gossip import (
     Gossip,
     GossipTimestampFilter,
+    NodeAnnouncement,
     QueryChannelRange,
     QueryShortChannelIds,
     ReplyChannelRange,
@@ -54,7 +55,7 @@ def pull(lnd, graph, name, unknown=()):
         now_s = int(time.time())
         with suppress(TimeoutError):
             for message in session.receive(line.recv(65_536), 0):
-                if isinstance(message, Gossip):
+                if isinstance(message, Gossip | NodeAnnouncement):
                     intake.take(0, message, now_s)
         intake.set_sources({} if session.features is None else {0: (session.peer, session.features)})
         intake.verify(100, now_s)
@@ -72,6 +73,14 @@ def pull(lnd, graph, name, unknown=()):
         line.settimeout(0.05)
         until("the pull has ended", is_done)
     return [len(query.scids) // 8 for query in sent if isinstance(query, QueryShortChannelIds)]
+
+
+def test_a_graph_without_nodes_learns_from_lnd_which_of_them_relay(hub, shop):
+    graph, far = Graph(), bytes.fromhex(shop.key)
+    until("the hub knows the shop", lambda: hub("GET", f"/v1/graph/node/{shop.key}")["node"]["features"])
+    pull(hub, graph, "new")
+    assert graph.nodes.pop(far).relays
+    assert pull(hub, graph, "restarted") and graph.nodes[far].relays
 
 
 def test_lnd_answers_full_batches_and_its_list_shows_a_closed_channel(btcd, hub):
