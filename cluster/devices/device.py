@@ -94,6 +94,10 @@ class Device(ABC):
         """The identity key of the current coordinator."""
         return self._turning.current
 
+    def has_greeted(self, coordinator: bytes) -> bool:
+        """Return True if a coordinator has named its release since it started."""
+        return self._greetings.has_greeted(coordinator)
+
     def start(self, now: Now, entropy: bytes) -> Step:
         """Send `Hello` and any pending queries."""
         turn = self._turn(now, entropy)

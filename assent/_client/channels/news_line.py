@@ -55,8 +55,9 @@ class NewsLine:
 
     @property
     def fresh(self) -> News | None:
-        """The newest message, unless it is too old to tell the log's height."""
-        return self.latest if time.monotonic() - self._heard_at < _FRESH_S else None
+        """The newest message, unless it is too old to tell the log's height, or a restarted host has yet to greet."""
+        has_greeted = self.connection.client.has_greeted(self.host.identity)
+        return self.latest if has_greeted and time.monotonic() - self._heard_at < _FRESH_S else None
 
     @property
     def due_at(self) -> float:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from msgspec.structs import asdict
@@ -31,7 +32,7 @@ from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.paying import unpaid_on_usage_error
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
-from cluster.errors import UsageError
+from cluster.errors import ClusterError, UsageError
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.destinations import names_invoice
 from cluster.protocol.inputs.sources import names_source
@@ -115,10 +116,11 @@ def pay_over_lightning(
         )
     if via is Via.CHANNEL or (via is None and has_channel_wallet(command.wallet)):
         ordered = order if order.invoice else channel_order(order, asked.invoice, network, cap_msat)
-        if name := paying_wallet(command, ordered, is_named=is_named, via=via):
-            with on_wallet(command, name, key=order.key) as moved:
-                _by_channel(call, moved, ordered, dry_run=dry_run)
-            return
+        with _noting_blinded(ordered):
+            if name := paying_wallet(command, ordered, is_named=is_named, via=via):
+                with on_wallet(command, name, key=order.key) as moved:
+                    _by_channel(call, moved, ordered, dry_run=dry_run)
+                return
     invoice = order.invoice or parse_invoice(asked.invoice, network)
     _by_swap(call, command, InvoicePayment(invoice, order, options.provider), dry_run=dry_run)
 
@@ -158,6 +160,17 @@ def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: b
             call.output.interruption_advice = (
                 f"nothing was undone, and payment {name} goes on; {command.advice()}"
             )
+        raise
+
+
+@contextmanager
+def _noting_blinded(order: Order) -> Iterator[None]:
+    """Keep an error from advising a swap, which takes no blinded invoice."""
+    try:
+        yield
+    except ClusterError as error:
+        if order.invoice and order.invoice.is_blinded:
+            error.facts = {**error.facts, "is_blinded": True}
         raise
 
 
