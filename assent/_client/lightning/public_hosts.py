@@ -12,12 +12,13 @@ from threading import Thread
 from chain.connector import DIRECT, Connector, is_local
 from cluster.errors import PeerError
 from cluster.io.state_store.config import is_loopback
+from lightning.peer_addresses import is_public
 
 __all__ = ["connect_public"]
 
-_NAT64, _UNICAST_V6 = ip_network("64:ff9b::/96"), ip_network("2000::/3")
-_SPECIAL = tuple(map(ip_network, ("192.0.0.0/24", "192.88.99.0/24", "224.0.0.0/4", "2002::/16", "3fff::/20")))
-"""Ranges that some supported versions of Python call global."""
+_NAT64 = ip_network("64:ff9b::/96")
+_RESERVED = ip_network("192.0.0.0/24")
+"""Python before 3.11.10 calls most of this range global."""
 
 
 def connect_public(
@@ -53,8 +54,7 @@ def _is_public(host: str) -> bool:
         return not is_local(host) and re.fullmatch(r"[\w.-]+\.[a-z][\w-]*\.?", host) is not None
     if address in _NAT64:
         address = IPv4Address(address.packed[-4:])
-    is_unicast = address.version == 4 or address in _UNICAST_V6
-    return is_unicast and address.is_global and not any(address in special for special in _SPECIAL)
+    return is_public(str(address), "mainnet") and address not in _RESERVED
 
 
 def _resolve(host: str, timeout_s: float) -> list[str]:

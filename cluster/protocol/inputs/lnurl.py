@@ -46,7 +46,7 @@ def read_lnurl(typed: str) -> Lnurl:
     if foreign := re.search(r"[^\0-~]", text):  # before `lower`, which turns some into ASCII
         raise _invalid(
             f"the address has the character U+{ord(foreign[0]):04X}, which is not ASCII and may imitate "
-            "another; ask the payee for the address in plain letters"
+            "another; ask the payee for an ASCII address"
         )
     url = re.fullmatch(_URL, _url_in(text).partition("#")[0])
     if url is None or len(url[0]) >= 2_000 or len(url[2]) > 253:
