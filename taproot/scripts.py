@@ -75,7 +75,7 @@ def address_to_script(address: str, network: Network) -> bytes:
 
 def _common_script(text: str, network: Network) -> bytes:
     """Return the script of a P2WPKH or P2TR address, or empty bytes if `text` needs the general parser."""
-    if not text.lower().startswith(f"{_PREFIX[network]}1"):
+    if not text.isascii() or not text.lower().startswith(f"{_PREFIX[network]}1"):
         return b""
     try:
         script = bytes(wallycore.addr_segwit_to_bytes(text, _PREFIX[network], 0))

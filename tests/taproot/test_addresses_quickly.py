@@ -56,3 +56,8 @@ def test_what_the_careful_one_refuses_the_quick_one_never_takes() -> None:
                 address[:place] + message + address[place:],
             ):
                 assert _common_script(text, Network.REGTEST) in {b"", careful(text, Network.REGTEST)}
+
+
+def test_an_address_with_a_byte_that_is_not_utf8_is_refused():
+    with pytest.raises(ValueError, match="not a Bitcoin address"):
+        address_to_script("bcrt1q\udcff", Network.REGTEST)
