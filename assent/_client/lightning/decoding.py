@@ -19,7 +19,7 @@ __all__ = ["OfferInfo", "decode"]
 
 
 class OfferInfo(Struct, frozen=True):
-    """The contents of an offer, as in `Offer`. `words` and `issuer` are unverified. One of `signers` signs each invoice."""
+    """The contents of an offer. `words` and `issuer` are unverified. One of `signers` signs each invoice."""
 
     payee: str
     amount_msat: int | None

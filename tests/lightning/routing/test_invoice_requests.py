@@ -1,5 +1,8 @@
 """Requests for an offer's invoice, the checks of a reply, and the paths that a payer reads from an invoice."""
 
+import json
+from pathlib import Path
+
 import msgspec
 import pytest
 from worlds.offers import (
@@ -24,6 +27,7 @@ from lightning.invoices import MAX_HINTS, read_payable
 from lightning.wire.features import chain_hash
 from taproot import Network, PublicWallet, Swap, node_of, offer_of, offers
 from taproot import offer_invoices as lni
+from taproot.bolt11 import bytes_of
 from taproot.invoices import MAX_ORDERED_CHARS, NotProven, payee_text, read_invoice, read_payee
 from taproot.offers import read_offer
 from taproot.swaps import lockup_of
@@ -190,6 +194,14 @@ def test_a_blinded_invoice_of_bolt_11_has_paths_and_no_offer():
 )
 def test_a_blinded_invoice_with_a_secret_hints_or_a_broken_path_is_refused(field):
     assert code_of(read_payable, blinded_invoice(9, more=[field]), "regtest") == "invoice-form"
+
+
+def test_invoices_that_ldk_and_lnd_wrote_are_payable():
+    real = json.loads(Path(__file__).with_name("real_invoices.json").read_text())
+    for case in real["ldk"]:
+        invoice = read_reply(bytes.fromhex(case["request"]), bytes_of(case["invoice"][4:]))
+        assert (invoice.text, invoice.policy_payee) == (case["invoice"], read_payee(case["offer"], REGTEST))
+    assert all(read_payable(text, "regtest").paths for text in real["lnd"])
 
 
 def test_no_swap_takes_an_invoice_with_blinded_paths():
