@@ -131,7 +131,7 @@ def test_row_22_a_links_invoice_is_paid():
         (f"bitcoin:{ADA}?amount=1&Amount=2", "`1` and `2`"),
         (f"bitcoin:{ADA}?REQ%2Dpop=app", "`req-pop`"),
         ("bitcoin:?amount=1", "no address"),
-        ("bitcoin:?sp=sp1q&lno=lno1q", "silent payment address (BIP 352) and a Lightning offer"),
+        ("bitcoin:?sp=sp1q&r=x", "silent payment address (BIP 352) and a payment request"),
     ],
 )
 def test_row_22_a_faulty_link_is_explained(front_end, link, says):
@@ -140,11 +140,16 @@ def test_row_22_a_faulty_link_is_explained(front_end, link, says):
     assert says in str(raised.value)
 
 
-@pytest.mark.parametrize(("number", "kind"), [(6, "silent payment address"), (7, "Lightning address")])
-def test_row_23_an_unsupported_kind_of_address_is_named(front_end, number, kind):
-    with pytest.raises(UsageError, match=f"is a {kind}.*ask the payee for") as raised:
-        front_end(line(number), "5000sat")
+def test_row_23_an_unsupported_kind_of_address_is_named(front_end):
+    with pytest.raises(UsageError, match=r"is a silent payment address.*ask the payee for") as raised:
+        front_end(line(6), "5000sat")
     assert "assent label" not in str(raised.value)
+
+
+def test_a_lightning_address_is_paid_only_by_itself():
+    assert read(line(7), "5000sat").msat == 5_000_000
+    with pytest.raises(UsageError, match="pay it by itself"):
+        read(ADA, "5000sat", line(7), "5000sat")
 
 
 def test_a_payee_is_named_by_the_link_or_else_by_its_label():

@@ -311,7 +311,7 @@ def test_what_cannot_be_paid_is_said_before_a_provider_is_asked(pocket, provider
         "expired": invoice(now - 3_100),
         "no amount": invoice(now, 0),
         "for signet": invoice(now, network="signet"),
-        "BOLT 12": "lno1" + "q" * 40,
+        "offer is not valid": "lno1" + "q" * 40,
         "not a Lightning invoice": MINER,
     }.items():
         assert said in refused(pocket, 2, text, "--provider", provider.url)
