@@ -93,7 +93,7 @@ class Route(Value, frozen=True):
 
 
 def fits_onion(route: Route, payable: Payable) -> bool:
-    """Return True if an onion has room for a route, with the invoice's metadata or blinded path."""
+    """Return True if a route fits into an onion, with the invoice's metadata or blinded path."""
     size = sum(framed_size(payload) for _, payload in _hops(route, payable))
     return size <= ROOM_BYTES and len(route.edges) <= MAX_EDGES
 

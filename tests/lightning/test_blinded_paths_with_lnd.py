@@ -81,8 +81,9 @@ def test_a_low_fee_cap_or_a_cancelled_invoice_costs_nothing(world, net):
 def test_a_payment_goes_in_parts_and_around_a_dead_path(world, net):
     hub, shop = net.hub, net.shop
     first, second = (channel["channel_point"][:64] for channel in shop.channels())
+    # lnd understates a path's base fee above 4,294 msat, since its sum overflows.
     set_terms(hub, first, base_fee_msat=100, max_htlc_msat=10_000_000)
-    set_terms(hub, second, base_fee_msat=2_000, max_htlc_msat=10_000_000)
+    set_terms(hub, second, base_fee_msat=1_000, max_htlc_msat=10_000_000)
 
     def with_both(sats):
         bill = shop.invoice(sats, is_blinded=True)
@@ -90,7 +91,7 @@ def test_a_payment_goes_in_parts_and_around_a_dead_path(world, net):
 
     large, small = (until("the shop has the terms", partial(with_both, sats)) for sats in (15_000, 2_000))
     assert len(pay(world, shop, large)) == 2
-    set_terms(hub, first, base_fee_msat=2_000)  # more than the cheaper path brings
+    set_terms(hub, first, base_fee_msat=1_000)  # more than the cheaper path brings
     before_msat = net.others_msat()
     assert pay(world, shop, small)
     assert net.others_msat() - before_msat == 2_000_000 + max(path.base_msat for path in paths_of(small))
