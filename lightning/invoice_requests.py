@@ -8,20 +8,17 @@ from curve import SecretScalar, schnorr_sign, tagged_hash
 from lightning.invoices import read_payable
 from taproot.bolt11 import bytes_words
 from taproot.invoices import NotProven, read_invoice
-from taproot.offer_invoices import ASKED, CHAIN, NONCE, NOTE, PAYER_ID, QUANTITY, SIGNATURE, digest_of
+from taproot.offer_invoices import ASKED, CHAIN, NONCE, PAYER_ID, QUANTITY, SIGNATURE, digest_of
 from taproot.offers import CHAIN_HASHES, Offer, offer_in, refused_as
 from taproot.spend import MAX_MONEY_SATS, Invoice, Network
 from taproot.tlv import Reader, WireError, write_records
 
-_MAX_NOTE_BYTES, _MAX_ERROR_CHARS, _ERROR = 512, 200, 5
+_MAX_ERROR_CHARS, _ERROR = 200, 5
 
 
-def amount_for(offer: Offer, msat: int | None, quantity: int = 1) -> int:
+def amount_for(offer: Offer, msat: int | None) -> int:
     """Return the msat to request, given the user's amount if any. Raise NotProven if the offer rules it out."""
-    if not offer.takes(quantity):
-        most = "1" if offer.max_quantity is None else f"1 to {offer.max_quantity or 2**64 - 1:,}"
-        raise NotProven("offer-quantity", f"the offer takes a quantity of {most}, not {quantity:,}")
-    due_msat = offer.price_msat * quantity or msat
+    due_msat = offer.price_msat or msat
     if due_msat is None:
         price = f"has its price in {offer.currency}" if offer.currency else "names no price"
         raise NotProven("offer-amount", f"the offer {price}; give the amount to pay")
@@ -32,31 +29,19 @@ def amount_for(offer: Offer, msat: int | None, quantity: int = 1) -> int:
     return due_msat
 
 
-def write_request(
-    offer: Offer,
-    network: Network,
-    msat: int | None,
-    now_s: int,
-    entropy: bytes,
-    *,
-    quantity: int = 1,
-    note: str = "",
-) -> bytes:
-    """Return a signed request, or raise NotProven. `entropy` must be fresh. Payee, host and members see `note`."""
+def write_request(offer: Offer, network: Network, msat: int | None, now_s: int, entropy: bytes) -> bytes:
+    """Return a signed request for one item, or raise NotProven. `entropy` must be fresh."""
     if network not in offer.networks:
         raise NotProven("offer-network", f"the offer is not for {network.value}, this wallet's network")
     if offer.expires_s is not None and now_s > offer.expires_s:
         raise NotProven("offer-expired", "the offer has expired; ask the payee for a new one")
-    if len(written := note.encode(errors="replace")) > _MAX_NOTE_BYTES:
-        raise NotProven("offer-form", f"a note to the payee has at most {_MAX_NOTE_BYTES} bytes; shorten it")
     payer = SecretScalar.derive("assent/offer/payer", entropy)
     ours = {
         NONCE: tagged_hash("assent/offer/nonce", entropy),
         CHAIN: b"" if network is Network.MAINNET else CHAIN_HASHES[network],
-        ASKED: amount_for(offer, msat, quantity).to_bytes(8).lstrip(b"\0"),
-        QUANTITY: b"" if offer.max_quantity is None else quantity.to_bytes(8).lstrip(b"\0"),
+        ASKED: amount_for(offer, msat).to_bytes(8).lstrip(b"\0"),
+        QUANTITY: b"" if offer.max_quantity is None else b"\1",
         PAYER_ID: payer.point().to_bytes(),
-        NOTE: written,
     }
     fields = {**offer.fields, **{kind: data for kind, data in ours.items() if data}}
     fields[SIGNATURE] = schnorr_sign(payer, digest_of("invoice_request", fields), fields[NONCE])

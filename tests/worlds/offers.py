@@ -96,9 +96,9 @@ class Issuer:
         }
         return text_of("lno1", changed(fields, changes))
 
-    def request(self, offer, msat=None, **more):
+    def request(self, offer, msat=None):
         """Return a new payer's request for the offer with this text."""
-        return write_request(offers.read_offer(offer), self.network, msat, 0, _fresh(), **more)
+        return write_request(offers.read_offer(offer), self.network, msat, 0, _fresh())
 
     def answer(self, request, *, now_s=None, life_s=None, preimage=None, paths=(), changes=None, signer=None):
         """Return the invoice for a request, as TLV records. `signer` is a key that signs in the issuer's place."""
@@ -117,9 +117,9 @@ class Issuer:
         }
         return write_records(signed(changed(asked | ours, changes), key).items())
 
-    def invoice(self, offer, msat=None, *, quantity=1, **more):
+    def invoice(self, offer, msat=None, **more):
         """Return the text of an invoice for a new request. `more` is for `answer`."""
-        return "lni1" + bolt11.bytes_words(self.answer(self.request(offer, msat, quantity=quantity), **more))
+        return "lni1" + bolt11.bytes_words(self.answer(self.request(offer, msat), **more))
 
 
 def blinded_field(path, features=b""):

@@ -52,12 +52,12 @@ def fields_in(message):
 def test_a_signed_request_gets_an_invoice_whose_payee_is_the_offer(network):
     shop = Issuer(network=network)
     offer = shop.offer(1_500, changes={33: "odd", 10**9 + 1: "experimental"})
-    asked = fields_in(request := shop.request(offer, note="für dich"))
+    asked = fields_in(request := shop.request(offer))
     assert schnorr_verify(
         asked[lni.PAYER_ID][1:], lni.digest_of("invoice_request", asked), asked[lni.SIGNATURE]
     )
     assert asked.get(lni.CHAIN) == (None if network is Network.MAINNET else chain_hash(network.value))
-    assert (asked[lni.NOTE].decode(), offer_asked(request).text) == ("für dich", offer)
+    assert offer_asked(request).text == offer
     invoice = read_reply(request, shop.answer(request, now_s=100))
     assert (invoice.network, invoice.amount_msat, invoice.amount_sats) == (network, 1_500, 2)
     assert (invoice.payee, invoice.expires_s, invoice.words, invoice.issuer) == (
@@ -98,37 +98,36 @@ def test_two_requests_share_neither_nonce_nor_key():
 
 
 @pytest.mark.parametrize(
-    ("changes", "msat", "quantity", "expected"),
+    ("changes", "msat", "expected"),
     [
-        ({}, 1_500, 1, 1_500),
-        ({}, 1_501, 1, "offer-amount"),
-        ({}, 0, 1, "offer-amount"),
-        ({}, None, 2, "offer-quantity"),
-        ({offers.MOST: 3}, None, 3, 4_500),
-        ({offers.MOST: 3}, None, 4, "offer-quantity"),
-        ({offers.MOST: 0}, None, 0, "offer-quantity"),
-        ({offers.MOST: 0}, None, 1_000, 1_500_000),
-        ({offers.MOST: 0}, None, 2**63, "offer-amount"),
-        ({offers.PRICE: None}, None, 1, "offer-amount"),
-        ({offers.PRICE: None}, 0, 1, "offer-amount"),
-        ({offers.PRICE: None}, 7, 1, 7),
-        ({offers.CURRENCY: "USD"}, None, 1, "offer-amount"),
-        ({offers.CURRENCY: "USD"}, 7, 1, 7),
+        ({}, 1_500, 1_500),
+        ({}, 1_501, "offer-amount"),
+        ({}, 0, "offer-amount"),
+        ({offers.MOST: 3}, None, 1_500),
+        ({offers.MOST: 0}, None, 1_500),
+        ({offers.PRICE: None}, 2**63, "offer-amount"),
+        ({offers.PRICE: None}, None, "offer-amount"),
+        ({offers.PRICE: None}, 0, "offer-amount"),
+        ({offers.PRICE: None}, 7, 7),
+        ({offers.CURRENCY: "USD"}, None, "offer-amount"),
+        ({offers.CURRENCY: "USD"}, 7, 7),
     ],
 )
-def test_a_request_always_has_an_amount_that_the_offer_allows(changes, msat, quantity, expected):
+def test_a_request_always_has_an_amount_that_the_offer_allows(changes, msat, expected):
     offer = SHOP.offer(1_500, changes=changes)
     if isinstance(expected, str):
-        assert code_of(SHOP.request, offer, msat, quantity=quantity) == expected
+        assert code_of(SHOP.request, offer, msat) == expected
     else:
-        assert read_invoice(SHOP.invoice(offer, msat, quantity=quantity)).amount_msat == expected
+        assert read_invoice(SHOP.invoice(offer, msat)).amount_msat == expected
+        assert fields_in(SHOP.request(offer, msat)).get(lni.QUANTITY) == (
+            b"\1" if offers.MOST in changes else None
+        )
 
 
-def test_an_expired_offer_and_a_long_note_get_no_request():
+def test_an_expired_offer_gets_no_request():
     offer = read_offer(SHOP.offer(1, expires_s=100))
     assert write_request(offer, REGTEST, None, 100, bytes(32))
     assert code_of(write_request, offer, REGTEST, None, 101, bytes(32)) == "offer-expired"
-    assert code_of(SHOP.request, OFFER, note="x" * 513) == "offer-form"
 
 
 def test_the_invoice_of_the_hosts_own_purchase_is_refused():
@@ -139,7 +138,7 @@ def test_the_invoice_of_the_hosts_own_purchase_is_refused():
 
 REPLIES = {
     "offer-reply": [
-        {lni.NONCE: "other"}, {lni.PAYER_ID: id_of("host")}, {lni.NOTE: None}, {lni.QUANTITY: 1}, {159: ""},
+        {lni.NONCE: "other"}, {lni.PAYER_ID: id_of("host")}, {89: "a note"}, {lni.QUANTITY: 1}, {159: ""},
         {2 * 10**9 + 1: ""}, {offers.WORDS: "tea"}, {offers.PRICE: 9, lni.ASKED: 9, lni.MSAT: 9},
     ],
     "offer-amount": [{lni.MSAT: 1_499}, {lni.ASKED: None}, {lni.QUANTITY: 0}],
@@ -158,7 +157,7 @@ REPLIES = {
 
 @pytest.mark.parametrize(("code", "changes"), [(code, it) for code, cases in REPLIES.items() for it in cases])
 def test_a_wrong_reply_is_refused_although_the_issuer_signed_it(code, changes):
-    request = SHOP.request(OFFER, note="thanks")
+    request = SHOP.request(OFFER)
     assert code_of(read_reply, request, SHOP.answer(request, changes=changes)) == code
 
 
