@@ -231,7 +231,7 @@ class Node(Process):
         *,
         sum_sats: int,
         until_ms: int,
-        payments: int = ANY_COUNT,
+        payments: int | None = None,
         wallet: str = "",
     ) -> replies.GrantShown:
         """Sign and store a grant to an address, an offer or `node:KEY`. For an offer, the sum includes routing fees."""
@@ -241,7 +241,8 @@ class Node(Process):
         from taproot import Network
 
         now_ms = time.time_ns() // 1_000_000
-        payee = read_grant_payee(to, Network(self.datadir.network), "to", now_ms)
+        payee, _ = read_grant_payee(to, Network(self.datadir.network), "to", now_ms, payments)
+        payments = ANY_COUNT if payments is None else payments
         wallets = {each.name: (bytes.fromhex(each.wallet_id), each.scheme) for each in self.wallets()}
         wallet_id = granting_wallet(wallets, wallet, payee)
         body = GrantBody(wallet_id, payee, sum_sats, until_ms, payments, "", now_ms, os.urandom(32))

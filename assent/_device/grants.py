@@ -77,19 +77,19 @@ def list_grants(datadir: DataDir) -> list[GrantShown]:
         return [_summary(stored, charters, datadir) for stored in held]
 
 
-def revoke_grant(datadir: DataDir, prefix: str) -> str:
-    """Revoke the grant (pre-approval) whose id starts with `prefix`, and return its id.
+def revoke_grant(datadir: DataDir, prefix: str) -> GrantShown:
+    """Revoke the grant (pre-approval) whose id starts with `prefix`, and return it.
 
     Raise UsageError unless exactly one grant matches.
     """
-    matches = [grant.id for grant in list_grants(datadir) if grant.id.startswith(prefix)]
-    grant_id, node = only_match(matches, prefix, "assent grant list"), Node(datadir)
+    matches = {grant.id: grant for grant in list_grants(datadir) if grant.id.startswith(prefix)}
+    grant_id, node = only_match([*matches], prefix, "assent grant list"), Node(datadir)
     if node.is_running():
-        return node.revoke_grant(grant_id).id
+        return matches[node.revoke_grant(grant_id).id]
     with opened(datadir, "node") as party:
         stored = _stored_grants(party).find(bytes.fromhex(grant_id))
         party.append_records(GrantRevoked(wall_ms(), stored.grant.id), wallet_id=stored.wallet_id)
-    return grant_id
+    return matches[grant_id]
 
 
 def _wallets(datadir: DataDir) -> dict[str, tuple[bytes, str]]:

@@ -22,12 +22,12 @@ from cluster.admin.replies import GrantShown
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.protocol.inputs.dates import until_ms
 from cluster.protocol.inputs.policy_payees import read_grant_payee
+from cluster.signer.judge.grants import MAX_AHEAD_MS
 from policy.judging.granting import until as last_day
 from policy.judging.grants import ANY_COUNT
 from policy.profile.wording import sats, shown
 from taproot import Network, offer_of
-from taproot.invoices import is_offer
-from taproot.offers import read_offer
+from taproot.offers import Offer
 
 __all__ = ["grant"]
 
@@ -103,19 +103,19 @@ def grant_make(
     if (until is None) == (life is None):
         raise UsageError("give either --until DATE or --for DURATION, such as --for 2d")
     datadir = call.locate()
-    script = read_grant_payee(payee, Network(datadir.network), "--to", wall_ms())
-    if payments is None and not offer_of(script):  # fees do not count, so only their number bounds them
-        raise UsageError("--payments is missing; only a grant to an offer can do without it")
+    script, offer = read_grant_payee(payee, Network(datadir.network), "--to", wall_ms(), payments)
     wallet_id = wallet_for_grant(datadir, wallet, script)
     end_ms = (
         until_ms(until or "", "--until") if life is None else wall_ms() + 1000 * duration_s(life, "--for")
     )
+    if life is not None and end_ms > wall_ms() + MAX_AHEAD_MS:
+        raise UsageError("--for: a grant lasts at most three years", code="invalid-duration")
     sum_sats, price = converted_sats(total, "--sum", call.locate("client"))
     to = f"offer:{offer_of(script).hex()}, fees included" if offer_of(script) else payee
     count = f", in up to {payments:_} payments" if payments else ""
     call.output.talk(f"grant {sats(sum_sats)} to {to}{count}, until {until or last_day(end_ms)}")
     if offer_of(script):
-        _describe_offer(call, payee, script)
+        _describe_offer(call, offer, script)
     if price is not None:
         call.output.talk(
             f"  {total} at 1 BTC = {price.per_btc} {price.currency}; later prices change nothing"
@@ -144,15 +144,16 @@ def grant_make(
     call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
 
 
-def _describe_offer(call: Call, typed: str, script: bytes) -> None:
-    if is_offer(typed):
-        offer = read_offer(typed, None)
-        for name, claim in (("issuer", offer.issuer), ("words", offer.words)):
-            if claim:
-                call.output.talk(f"  its {name} (unverified): “{shown(claim)}”")
-    for other in list_grants(call.locate()):
-        if other.script == script.hex() and not other.expired:
-            call.output.talk(f"  this ADDS to what is left of grant {other.id[:16]}", Level.WARNING)
+def _describe_offer(call: Call, offer: Offer | None, script: bytes) -> None:
+    for name, claim in (("issuer", offer.issuer), ("words", offer.words)) if offer else ():
+        if claim:
+            call.output.talk(f"  its {name} (unverified): “{shown(claim)}”")
+    for other in _unexpired(call, script.hex()):
+        call.output.talk(f"  this ADDS to what is left of grant {other}", Level.WARNING)
+
+
+def _unexpired(call: Call, script: str) -> list[str]:
+    return [each.id[:16] for each in list_grants(call.locate()) if each.script == script and not each.expired]
 
 
 @grant.command("list")
@@ -176,9 +177,14 @@ def grant_revoke(call: Call, *, grant_id: str) -> None:
 
     ID comes from `assent grant list`. Its first 8 hex digits are enough.
     """
-    full_id = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
-    call.output.talk("payments that the policy approves without a grant remain possible")
-    call.output.give({"id": full_id, "ended": True}, f"ended: {full_id}")
+    ended = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
+    if others := _unexpired(call, ended.script):
+        call.output.talk(f"what is left of grant {', '.join(others)} still covers this payee", Level.WARNING)
+    elif offer_of(bytes.fromhex(ended.script)):
+        call.output.talk("this node asks you before any payment to this offer, until you make a new grant")
+    else:
+        call.output.talk("payments that the policy approves without a grant remain possible")
+    call.output.give({"id": ended.id, "ended": True}, f"ended: {ended.id}")
 
 
 def _outlooks(call: Call, grants: list[GrantShown]) -> dict[str, GrantOutlook]:

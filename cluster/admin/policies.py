@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -108,9 +109,17 @@ def wallet_named(node: Node, name: str) -> bytes:
 def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
     """Compare proposed policy text with a wallet's active policy. Raise StateError if this node cannot use the text."""
     try:
-        return node.policies.profiles.weigh(texts, wallet_id)
+        weighing = node.policies.profiles.weigh(texts, wallet_id)
     except ValueError as error:
         raise StateError(str(error), code="invalid-policy") from None
+    older = node.beats.older_voters() if weighing.loosens else ()
+    if older and re.search(r"(?im)^[^#\n]*\b(lno1|offer:)\w{50}", f"{texts.text}\n{texts.base}"):
+        raise StateError(
+            "a device before Assent 0.14 can neither read nor cancel a change that names an offer; "
+            f"upgrade {', '.join(older)} first",
+            code="policy-change-locked",
+        )
+    return weighing
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:

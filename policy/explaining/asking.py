@@ -19,7 +19,6 @@ from policy.judging.layer import matching_tiers
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
-from taproot import offer_of
 
 __all__ = ["Cause", "asked_because", "asks_of", "roles_beyond_budget"]
 
@@ -31,7 +30,7 @@ that the node has no fresh view of the chain.
 
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
 clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
-paid offer are used up or over.
+paid offer are used up, over, revoked or possibly lost.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -46,8 +45,7 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
     """Return what keeps a spend out of the nearest tier that would ask for less, or for nothing."""
     if granted := _granted(profile, facts):
         return [granted]
-    offers = {payee for payee, _ in facts.spend.paid if offer_of(payee)}
-    is_used = any(grant.script in offers for grant in facts.grants) and covering(profile, facts).grant is None
+    is_used = facts.needs_grant and covering(profile, facts).grant is None
     causes: list[Cause] = [{"why": "grant-used"}] if is_used else []
     for layer, tier in _matching(profile, facts):
         if (ask := tier.then.ask) is not None:

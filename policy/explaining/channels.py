@@ -87,7 +87,7 @@ Its fee is its fee cap, and fractions of a sat are rounded up.
 - Fees do not count against a node's grant, but may total at most that sum again, or 1,000sat if that is more.
   A member allows (w-f)/(n-f) of that.
 - An offer's grant is charged amounts and fees under every tier.
-  A payment that it does not cover also asks the owner.
+  Once an offer has had one, a payment that none covers also asks the owner.
 - A condition that names the signer of an offer's invoice as `node:KEY` is undecidable: it restricts, freezes and
   notifies, but approves nothing.
 - A grant replaces an owner's approval only for a cap of at most 10sat plus 3%.

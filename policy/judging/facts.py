@@ -200,6 +200,8 @@ class Facts(Struct, frozen=True, dict=True):
     """The height from which a payment's last block counts in a test or a replay that has no facts of the chain."""
     calendar_ms: int | None = None
     """Another time that conditions on days and hours read in place of the clock, to find out when they hold."""
+    needs_grant: str = ""
+    """Why the paid offer needs a grant or the owner's approval even if `grants` has none for it, or ""."""
     is_signer_payee: bool = False
     """True only while finding the freezes and notices that the signer of an offer's invoice causes."""
 

@@ -28,7 +28,8 @@ def held_to_grants(profile: Profile, facts: Facts) -> list[Decided]:
     Otherwise a tier that approves small payments to anyone would go on paying beyond the granted sum.
     """
     try:
-        if all(grant.script != facts.spend.outputs[0].payee for grant in facts.grants):
+        has_grant = any(grant.script == facts.spend.outputs[0].payee for grant in facts.grants)
+        if not (has_grant or facts.needs_grant):
             return []
         covered, reply = covering(profile, facts), facts.owner_said
     except Exception as error:
@@ -38,4 +39,5 @@ def held_to_grants(profile: Profile, facts: Facts) -> list[Decided]:
         return [Decided((reason,), covered.conditions, covered.grant.id)]
     if reply is not None and reply.yes and not reply.unlocked:
         return []
-    return [Decided((Reason(tags.ASK, 0, covered.why[-1][1], Outcome.ASK),), asks_owner=True)]
+    why = covered.why[-1][1] if has_grant else facts.needs_grant
+    return [Decided((Reason(tags.ASK, 0, why, Outcome.ASK),), asks_owner=True)]

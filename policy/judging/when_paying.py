@@ -34,7 +34,10 @@ def _and_more(outputs: list[SpendOutput]) -> str:
 def _by_signer(wanted: Destinations, facts: Facts) -> Said | None:
     """Return "undecidable" for an offer whose signer is named, so that the rule restricts it and never approves."""
     payment = facts.spend.channel_payment
-    if payment is None or NODE + payment.invoice.payee not in wanted.scripts:
+    if payment is None or not payment.invoice.offer_id:
+        return None
+    # The signature holds for both signs of the key.
+    if wanted.scripts.isdisjoint(NODE + sign + payment.invoice.payee[1:] for sign in (b"\2", b"\3")):
         return None
     text = f"it pays an offer whose invoice is signed by node:{payment.invoice.payee.hex()}"
     return Said(facts.is_signer_payee or None, text)

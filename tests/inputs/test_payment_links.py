@@ -77,7 +77,7 @@ def test_row_08_a_required_parameter_is_named(front_end):
     for attempt in (
         lambda: read(line(2)),
         lambda: front_end(line(2), "0.0012btc"),
-        lambda: read_grant_payee(line(2), Network.REGTEST, "--to", 0),
+        lambda: read_grant_payee(line(2), Network.REGTEST, "--to", 0, 1),
         lambda: parse_payee(line(2), "regtest", "friends", ""),
     ):
         with raises_code(UsageError, "invalid-payment-link") as raised:

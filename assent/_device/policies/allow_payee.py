@@ -24,6 +24,7 @@ from cluster.io.settings.files import READERS, profile_of_texts
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
+from cluster.protocol.requests.payee_words import REASONS
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from taproot import Network, offer_of
@@ -222,6 +223,8 @@ def allow_payee(
 
 
 def _choose_list(payee: Payee, texts: Texts) -> tuple[str, Texts | None]:
+    if any(map(offer_of, payee.scripts)) and not profile_of_texts(texts.text, texts.base).channel_rules:
+        raise UsageError(REASONS["no-channels"], code="payee-list-allows-nothing")
     lists = {name: text for text in (texts.text, texts.base) if text for name in payee_lists(text)}
     if not lists:
         raise UsageError(

@@ -13,7 +13,7 @@ from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.judge.grants import GrantBody, id_of_grant, sign_grant
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node
 from policy.judging.granting import share_of
@@ -53,7 +53,16 @@ def moved_grants(
                 )
     # Otherwise the start would be dated when the clock is next confirmed, which is after the grants.
     dated = [note(RecoveredRecord(start_ms, confirmed=True))] if given else []
-    return MovedGrants((*dated, *given), tuple(revoked))
+    return MovedGrants((*dated, *_ended_offers(judge, successor, now), *given), tuple(revoked))
+
+
+def _ended_offers(judge: PolicyJudge, successor: Identity, now: Now) -> Iterator[Record]:
+    """Yield a revoked grant for each offer that has had one, so that the successor too asks before paying it."""
+    for offer, last in judge.grants.offers.items():
+        body = GrantBody(last.wallet_id, offer, 1, 0, 1, "", 0, last.grant.id)
+        encoded, signature = sign_grant(body, successor.sign)
+        yield note(GrantRecord(now.wall_ms, encoded, signature), last.wallet_id)
+        yield note(GrantRevoked(now.wall_ms, id_of_grant(encoded)), last.wallet_id)
 
 
 def _rest(judge: PolicyJudge, grant: Grant, wallet: Wallet, made_at_ms: int) -> Iterator[GrantBody]:

@@ -16,6 +16,7 @@ from policy.profile.wording import shown
 from policy.trying.simulate import Event, event_of
 from policy.verdict import Outcome
 from taproot import offer_of, read_payee
+from taproot.invoices import MAX_INVOICE_CHARS
 
 __all__ = ["read_history"]
 
@@ -24,7 +25,7 @@ _Name = Annotated[str, Meta(max_length=64)]
 
 
 class _Paid(Struct, frozen=True, forbid_unknown_fields=True):
-    to: Annotated[str, Meta(min_length=1, max_length=1_100)]
+    to: Annotated[str, Meta(min_length=1, max_length=MAX_INVOICE_CHARS)]
     sats: _Sats
 
 
@@ -72,14 +73,17 @@ def read_history(file: Path, draft: Profile) -> tuple[Event, ...]:
 
 def _event(past: _Past, number: int, wallet: CaseWallet, draft: Profile, file: Path) -> Event:
     outcome = Outcome[past.said.upper()]
-    pays = tuple(_payment(paid, f"{file}: $.events[{number}].pay", draft) for paid in past.pay)
+    where = f"{file}: $.events[{number}].pay"
+    pays = tuple(_payment(paid, where, draft) for paid in past.pay)
+    if (pays_offer := any(offer_of(paid.script) for paid in pays)) and len(pays) > 1:
+        raise ConfigError(f"{where}: an offer must be paid by itself", code="invalid-history")
     case = Case(
         name=shown(past.id, 64) or f"event {number + 1}",
         line=0,
         expect=outcome,
         tags=(),
         pays=pays,
-        by_channel=len(pays) == 1 and bool(offer_of(pays[0].script)),
+        by_channel=pays_offer,
         at_ms=past.at_ms,
         wallet=wallet,
         client=CaseClient(past.client),

@@ -38,7 +38,7 @@ def loss_lines(survey: Survey) -> list[str]:
                 lines.append(
                     f"      of the total, burnt in fees: {_bound(anywhere.fees_sats, is_exact=False)}"
                 )
-    return [*lines, *_unchecked_lines(survey.unchecked)]
+    return [*lines, *_unchecked_lines(survey.unchecked), "  What is left of grants comes on top."]
 
 
 def _total(loss: Loss) -> str:

@@ -19,6 +19,7 @@ __all__ = [
     "parse_invoice",
     "looks_like_payee",
     "names_invoice",
+    "offer_typed",
     "parse_link",
     "payee_name",
     "read_destination",
@@ -109,14 +110,21 @@ def with_invoice(address: str, invoice: Invoice | None) -> str:
     return address if invoice is None else f"bitcoin:{address}?lightning={invoice.text}"
 
 
+def offer_typed(text: str, where: str) -> str:
+    """Return the offer that `text` is, or that it has as a link without an address. Otherwise return ""."""
+    if is_link(text) and not (link := parse_link(text, where)).addresses:
+        text = link.offer
+    return text if is_offer(text) else ""
+
+
 def read_policy_payee(text: str, network: Network, where: str) -> Destination:
     """Parse like `read_destination`, but also accept a policy's Lightning payees: `node:KEY`, an offer, `offer:ID`."""
     if problem := unsigned_payee(text):
         raise UsageError(f"{where}: {problem}", code="invalid-address")
-    if not (text.startswith(("node:", "offer:")) or is_offer(text)):
+    if not ((offer := offer_typed(text, where)) or text.startswith(("node:", "offer:"))):
         return read_destination(text, network, where)
     try:
-        return Destination(read_payee(text, network))
+        return Destination(read_payee(offer or text, network))
     except ValueError as error:
         raise UsageError(f"{where}: {error}", code="invalid-address") from None
 

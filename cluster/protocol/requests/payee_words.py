@@ -19,6 +19,7 @@ ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
 REASONS = {
     "no-list": "its policy has no `change.payees`, so its owner must add the payee there",
     "no-policy": "it has no policy for only this wallet",
+    "no-channels": "only channels pay offers, and this policy has none; name the channel wallet with --wallet",
     "long-cooldown": "its cooldown would end after the proposal expires",
     "before-recovery": "it was restored or joined after the proposal; propose the payee again",
     "proposer": "the proposer is suspended or no longer a member",

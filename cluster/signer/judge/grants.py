@@ -1,7 +1,7 @@
 """A node's grants: its owner's signed pre-approvals of payments to one payee, limited in amount and time.
 
 Each grant's exact bytes are stored, and every start verifies the signature. Creating a grant needs the owner's
-passphrase, which decrypts the seed of the identity key. Revoking one allows no more than the policy, so it
+passphrase, which decrypts the seed of the identity key. Revoking one only makes the policy stricter, so it
 needs no signature and applies at once. The amount used is tracked in the spending ledger
 (`policy.judging.granting`).
 """
@@ -22,8 +22,9 @@ from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.log import Body
 from curve import tagged_hash
 from policy.judging.grants import Grant
+from taproot import offer_of
 
-__all__ = ["GRANT_DOMAIN", "MAX_AHEAD_MS", "MAX_LIVE", "GrantBody", "Grants", "sign_grant"]
+__all__ = ["GRANT_DOMAIN", "MAX_AHEAD_MS", "MAX_LIVE", "GrantBody", "Grants", "id_of_grant", "sign_grant"]
 
 GRANT_DOMAIN = b"assent/grant/v1\x00"
 """The prefix of the signed bytes, which keeps a grant's signature from being valid for any other purpose."""
@@ -53,7 +54,7 @@ class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 @dataclass(frozen=True, slots=True)
 class ActiveGrant:
-    """A grant (pre-approval of payments) that has not been revoked, with the id of its wallet."""
+    """A grant (pre-approval of payments), with the id of its wallet."""
 
     wallet_id: bytes
     grant: Grant
@@ -65,6 +66,11 @@ def sign_grant(body: GrantBody, sign: Callable[[bytes], bytes]) -> tuple[bytes, 
     return encoded, sign(GRANT_DOMAIN + encoded)
 
 
+def id_of_grant(encoded: bytes) -> bytes:
+    """Return the id (32 bytes) of an encoded grant."""
+    return tagged_hash("assent/grant", encoded)
+
+
 class Grants:
     """The grants (pre-approvals of payments) that a node's owner has signed, in order of creation."""
 
@@ -73,6 +79,8 @@ class Grants:
         self._owner = owner
         self._active: dict[bytes, ActiveGrant] = {}
         self._seen_ids: set[bytes] = set()
+        self.offers: dict[bytes, ActiveGrant] = {}
+        """The newest grant, revoked or not, of each offer that has ever had one in any wallet."""
 
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
         """Return the wallet's grants (pre-approvals) that have not been revoked, including expired ones."""
@@ -105,6 +113,8 @@ class Grants:
                     raise ValueError("the grant belongs to another wallet or is a duplicate")
                 self._active[active.grant.id] = active
                 self._seen_ids.add(active.grant.id)
+                if offer_of(active.grant.script):
+                    self.offers[active.grant.script] = active
             case GrantRevoked(grant_id=grant_id):
                 if self.find(grant_id).wallet_id != wallet_id:
                     raise ValueError("the revoked grant belongs to another wallet")
@@ -144,7 +154,7 @@ class Grants:
             raise ValueError("the grant is not signed by this node's owner") from None
         body = decode(encoded, GrantBody)
         grant = Grant(
-            id=tagged_hash("assent/grant", encoded),
+            id=id_of_grant(encoded),
             script=body.script,
             sum_sats=body.sum_sats,
             until_ms=body.until_ms,

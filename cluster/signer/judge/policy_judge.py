@@ -287,6 +287,7 @@ class PolicyJudge(Timekeeper):
             age=self._age(replies, now),
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
+            needs_grant=self._needs_grant(subject),
             intent=self._intent(subject),
             listed_since_ms=self._listed_since(wallet.wallet_id),
             lockups=self.swaps.lockups_for(subject.spend),
@@ -294,6 +295,20 @@ class PolicyJudge(Timekeeper):
             funds_channel=bool(self._gated(subject).funding),
         )
         return facts if self.paid is None else self.paid.known_of(facts, subject)
+
+    def _needs_grant(self, subject: Subject) -> str:
+        """Return why no tier alone may pay this offer. Otherwise revoking or losing a grant would lift its limit."""
+        payment, wallet_id = subject.spend.channel_payment, subject.wallet.wallet_id
+        if payment is None or not payment.invoice.offer_id:
+            return ""
+        if payment.invoice.policy_payee in self.grants.offers:
+            return "this offer's grant was revoked, or is another wallet's"
+        gate, policy = self.channel_gates.get(wallet_id), self.profiles.kept.get(wallet_id)
+        if gate is None or gate.came_back_ms is None or (policy and policy.at_ms > gate.came_back_ms):
+            return ""
+        return (
+            "this restored node may have lost a grant, so offers ask until the wallet's policy is next edited"
+        )
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms

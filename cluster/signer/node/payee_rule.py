@@ -134,6 +134,8 @@ class PayeeRule(Part):
         faults = {
             "no-policy": profile is None,
             "no-list": not rule.payees,
+            "no-channels": not (profile and profile.channel_rules)
+            and any(address.startswith("offer:") for address in dossier.proposal.addresses),
             # A restored node no longer knows which ids have served.
             "before-recovery": dossier.proposal.made_at_ms <= self._restored_ms,
             "proposer": not counted([dossier.proposer], dossier.wallet_id),

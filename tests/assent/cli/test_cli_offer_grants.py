@@ -7,12 +7,16 @@ from worlds import homely
 from worlds.channel_members import Nodes
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.offers import Issuer
+from worlds.paying_members import policy
 from worlds.policed import FRIENDS
 
 from assent._client.price.cache import use_source
 from assent._client.price.source import source_of
 from assent.cli.commands import run
 from assent.node import Node
+from cluster.errors import StateError, UsageError
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.peers.heartbeats import BeatHandler
 from taproot import Network
 from tests.money import test_price
 
@@ -67,8 +71,10 @@ def test_bad_terms_get_one_line_and_grant_nothing(home, capsys):
         ((), {}, "assent price use"),
         ((), {"to": Issuer().offer(expires_s=5)}, "expired"),
         ((), {"to": Issuer(network=Network.MAINNET).offer()}, "mainnet"),
+        ((), {"to": f"bitcoin:?lno={Issuer().offer(expires_s=5)}"}, "expired"),
+        (("--for", "9999999d"), {"total": "5sat"}, "three years"),
         ((), {"to": "shop@example.com"}, "for an offer"),
-        ((), {"to": f"node:{Issuer().node_id.hex()}"}, "--payments"),
+        ((), {"to": f"node:{Issuer().node_id.hex()}"}, "number of payments"),
         (("--wallet", "vault"), {}, "channel wallets"),
         (("--until", "2029-01-01"), {}, "either"),
     ):
@@ -83,3 +89,31 @@ def test_a_program_makes_a_grant_in_one_call(home):
     sign, until_ms = home.world.keys["node0"].identity().sign, home.world.now.wall_ms + 3_600_000
     grant = Node(home.datadir).make_grant(OFFER, sign, sum_sats=700, until_ms=until_ms)
     assert (grant.wallet, grant.to[:6], grant.here.left_sats) == ("channels", "offer:", 700)
+    with pytest.raises(UsageError, match="number of payments"):
+        Node(home.datadir).make_grant(f"node:{Issuer().node_id.hex()}", sign, sum_sats=7, until_ms=until_ms)
+
+
+def test_a_link_with_only_an_offer_is_that_offer(home, capsys):
+    for to in (OFFER, f"bitcoin:?lno={OFFER}&amount=1", f"bitcoin:?lno={OFFER}".upper()):
+        assert make(to=to, total="5sat") == 0 and "coffee" in capsys.readouterr().err
+    grants = Node(home.datadir).grants()
+    assert len({grant.to for grant in grants}) == 1
+    for grant in grants:
+        assert run(["grant", "revoke", grant.id, *AT_NODE]) == 0
+        assert ("asks you" if grant is grants[-1] else "still covers") in capsys.readouterr().err
+
+
+def test_no_offer_is_allowed_in_a_policy_without_channels(home, capsys):
+    assert run(["policy", "allow", OFFER, "--yes", *AT_NODE, *PASS]) == 2
+    [line] = capsys.readouterr().err.splitlines()
+    assert "--wallet" in line
+
+
+def test_no_change_is_proposed_that_older_devices_could_neither_read_nor_cancel(home, monkeypatch):
+    node, sign = Node(home.datadir), home.world.keys["node0"].identity().sign
+    monkeypatch.setattr(BeatHandler, "older_voters", lambda _: ("anna",))
+    looser = policy(f"{{name: shop, when: {{pays_only: [{OFFER}]}}, then: approve}}")
+    with pytest.raises(StateError, match="upgrade anna"):
+        node.set_policy(Texts(looser), sign, wallet="channels")
+    stricter = f"{FRIENDS}\ndeny: [{{name: shop, when: {{pays_any: [{OFFER}]}}}}]"
+    assert node.set_policy(Texts(stricter), sign).in_force

@@ -5,14 +5,16 @@ from itertools import combinations, cycle, islice
 import pytest
 from worlds import paying_host
 from worlds.audited_worlds import audit_of, blamed
+from worlds.channel_returns import bring_back, lose
 from worlds.nested import fresh
 from worlds.offers import Issuer
 from worlds.paying_members import DAY_MS, Payers, policy
 
 from cluster.admin.request_details import grounds_at_node
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, PaymentJudged
+from cluster.protocol.records.journal import GrantRecord
 from cluster.signer.judge.grants import GrantBody, sign_grant
-from cluster.signer.node.owner_commands import GrantGiven
+from cluster.signer.node.owner_commands import GrantEnded, GrantGiven, PolicyProposed
 from policy.budget import bookings
 from policy.judging import offers
 from policy.judging.grants import ANY_COUNT
@@ -118,6 +120,46 @@ def test_beyond_the_sum_or_the_date_the_owner_decides():
     world.nodes.snapshot("node0")
     world.restart(world.members[0])
     assert world.tags(ordered(world, 1_000), [0]) == {UNDECIDED}
+
+
+def test_a_revoked_offer_asks_until_it_has_a_new_grant():
+    world = granted(30, "", names=["node0"])
+    member = world.members[0]
+    assert drained_msat(world, 10_000, 5_000) == 30_000
+    world.nodes.answer("node0", GrantEnded(member.node.judge.grants.all[0].grant.id))
+    for _ in range(3):
+        assert world.tags(order := ordered(world, 1_000), [0]) == {UNDECIDED}
+        world.owners_say(order, yes=True, by=[0])
+        assert world.tags(order) == {None}
+        world.nodes.snapshot("node0")
+        world.restart(member)
+    assert world.tags(ordered(world, 1_000, offer=SHOP.offer(words="cake"))) == {None}
+    give(world.nodes, world.wallet_id, 15, ["node0"])
+    assert drained_msat(world, 10_000, 5_000) == 15_000
+
+
+def test_a_grant_in_another_wallet_covers_nothing_and_still_makes_the_offer_ask():
+    world = Payers()
+    body = GrantBody(other := fresh(), PAYEE, 100, 2**50, 9, "", 0, fresh())
+    member = world.members[0]
+    member.node.judge.apply(GrantRecord(0, *sign_grant(body, member.sign)), other)
+    assert world.tags(ordered(world, 1_000), [0]) == {UNDECIDED}
+
+
+def test_a_member_that_may_have_lost_a_grant_asks_until_its_policy_changes():
+    world = Payers(3, 4, text := ASKS.replace("ask", "approve"))
+    member = world.members[3]
+    copy = list(member.seat.disk)
+    give(world.nodes, world.wallet_id, 1)
+    lose(member, copy)
+    bring_back(world, member)
+    world.nodes.advance(2 * DAY_MS)
+    world.nodes.snapshot(member.name)
+    world.restart(member)
+    assert world.tags(world.order(), [3]) == {None}
+    assert world.tags(ordered(world, 5_000), [3]) == {UNDECIDED}
+    world.nodes.answer(member.name, PolicyProposed(f"{text}# checked", world.wallet_id))
+    assert world.tags(ordered(world, 5_000), [3]) == {None}
 
 
 @pytest.mark.parametrize("shape", [(2, 3), (3, 4)])

@@ -1,5 +1,7 @@
 """Offers in lists, tiers and deny rules, and what the owner's tools say of them."""
 
+import json
+
 import pytest
 from msgspec import to_builtins
 from msgspec.structs import replace
@@ -9,6 +11,7 @@ from worlds.paying_members import policy
 from assent._client.values import intended_payment
 from assent._device.policies.allow_payee import parse_payee
 from assent.cli.commands import run
+from assent.cli.policy.history import read_history
 from cluster.admin.app_views import channel_payment_of
 from cluster.errors import ClusterError
 from cluster.io.settings.files import profile_of_text
@@ -16,9 +19,11 @@ from cluster.io.settings.payee_files import parse_payees
 from cluster.protocol.inputs.proposed_payees import check_address
 from policy.comparing.diff import Direction, compare
 from policy.explaining.verdict import explain
+from policy.judging.grants import Grant
 from policy.judging.judge import judge
 from policy.profile.spend_words import describe
 from policy.trying.golden import facts_of, run_cases
+from policy.trying.simulate import simulate
 from taproot import Network, payee_text, read_payee
 from taproot.invoices import read_invoice
 from taproot.spend import ChannelPayment, spend_of_payment
@@ -41,11 +46,11 @@ def profile(*tiers, more=""):
     return profile_of_text(policy(", ".join(tiers), more=more), "test")
 
 
-def judged(*tiers, more=""):
+def judged(*tiers, more="", signer=SHOP.node_id, grants=()):
     rules = profile(*tiers, more=f"{more}\n{CASE}")
-    facts = facts_of(rules, rules.tests[0])
+    facts = replace(facts_of(rules, rules.tests[0]), grants=grants)
     payment = facts.spend.channel_payment
-    invoice = replace(payment.invoice, payee=SHOP.node_id)
+    invoice = replace(payment.invoice, payee=signer)
     return judge(rules, replace(facts, spend=spend_of_payment(replace(payment, invoice=invoice))))
 
 
@@ -81,6 +86,35 @@ def test_a_node_approves_no_offer_but_its_stricter_rules_match_the_signer(key):
 )
 def test_a_deny_rule_matches_the_offer_and_its_signer(rule, is_denied):
     assert ("policy-deny" in judged(APPROVE, more=f"deny: [{{name: bad, {rule}}}]").codes) == is_denied
+
+
+def test_a_denied_key_is_denied_with_either_sign():
+    """An invoice's signature does not depend on the key's first byte."""
+    negated = bytes([SHOP.node_id[0] ^ 1]) + SHOP.node_id[1:]
+    invoice = read_invoice(SHOP.invoice(SHOP.offer(changes={22: negated}), 1_000, changes={176: negated}))
+    rule = f"deny: [{{name: bad, when: {{pays_any: [{SIGNER}]}}}}]"
+    assert "policy-deny" in judged(APPROVE, more=rule, signer=invoice.payee).codes
+
+
+@pytest.mark.parametrize(
+    ("tiers", "more"),
+    [
+        ([tier(SIGNER)], ""),
+        ([tier(ID, "refuse"), APPROVE], ""),
+        ([tier(SIGNER, "freeze"), APPROVE], ""),
+        ([tier(ID, "approve, limits: {sent_up_to: 1sat}")], ""),
+        ([tier(ID, "grant, limits: {velocity: {window: 24h, sum: 9sat}}")], ""),
+        ([tier(ID, "{wait: {delay: 1h}}")], ""),
+        ([tier(ID, "{ask: {people: {treasurer: 1}}}")], ""),
+        ([APPROVE], f"deny: [{{name: bad, when: {{pays_any: [{SIGNER}]}}}}]"),
+        ([APPROVE], "intents: required"),
+    ],
+)
+def test_a_grant_replaces_nothing_but_the_owners_approval(tiers, more):
+    grants = (Grant(bytes(32), PAYEE, 10**9, 2**44, 99),)
+    assert judged(ASK, grants=grants).outcome.name == "APPROVE"
+    outcome = judged(*tiers, more=more, grants=grants).outcome
+    assert outcome is judged(*tiers, more=more).outcome and outcome.name != "APPROVE"
 
 
 def test_a_comparison_knows_that_a_node_may_sign_an_offer():
@@ -156,3 +190,35 @@ def test_explain_and_who_can_say_what_an_offer_proves(tmp_path, capsys):
         assert run(["policy", *words]) == 0
         out = " ".join(capsys.readouterr().out.split())
         assert shown in out and "only claims" in out
+
+
+def test_who_can_counts_an_offer_as_it_counts_a_node(tmp_path, capsys):
+    def losses(payee):
+        budget = "approve, limits: {velocity: {window: 24h, sum: 9_000sat, per: kind}}"
+        (file := tmp_path / "a.yaml").write_text(policy(f"{tier(payee, budget)}, {ASK}"))
+        assert run(["policy", "who-can", *[str(file)] * 3, "--threshold", "2", "--roles", "a,b,c"]) == 0
+        return capsys.readouterr().out.partition("The most that can leave")[2]
+
+    assert losses(ID) == losses(SIGNER) and "9_000" in losses(ID)
+
+
+@pytest.mark.parametrize("has_channels", [False, True])
+def test_lint_warns_of_an_offer_that_the_wallet_cannot_pay(has_channels, tmp_path, capsys):
+    text = policy(tier(OFFER))
+    (file := tmp_path / "a.yaml").write_text(text if has_channels else text.replace("channels:", "#"))
+    run(["policy", "lint", str(file), "--json"])
+    assert ("names an offer" in capsys.readouterr().out) != has_channels
+
+
+def test_a_history_pays_offers_through_channels_and_one_at_a_time(tmp_path):
+    rules = profile(tier(ID, "approve, limits: {velocity: {window: 24h, sum: 210sat, per: kind}}"))
+
+    def refused(*batches):
+        pays = [[{"to": to, "sats": 100} for to in batch] for batch in batches]
+        events = [{"at_ms": 10**12, "pay": pay, "said": "approve", "fee_sats": 5} for pay in pays]
+        (file := tmp_path / "history.json").write_text(json.dumps({"events": events}))
+        return [surprise.id for surprise in simulate(rules, read_history(file, rules)).surprises]
+
+    assert refused([SHOP.offer(words="cake " * 200)], [OFFER], [ID], [ID]) == ["event 1", "event 4"]
+    with pytest.raises(ClusterError, match="by itself"):
+        refused([ID, "own"])

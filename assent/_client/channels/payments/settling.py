@@ -166,7 +166,7 @@ def _listen(
 def _delay(payment: Payment) -> str:
     """Return what an unpaid payment waits for, or "" if the nodes' verdicts say that."""
     channel = payment.channel
-    if channel is None or (channel.progress == UNDECIDED and payment.stop is None):
+    if channel is None or (channel.progress == UNDECIDED and payment.stop is None and not channel.trouble):
         return ""
     return explain_channel(channel, payment.stop)
 

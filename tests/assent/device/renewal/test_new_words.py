@@ -22,7 +22,7 @@ from assent._client.members.boards import known_board
 from assent._client.payments.authority import Authority
 from assent._client.state import KnownWallet, open_wallet
 from assent._client.tokens.tokens import TokenOrder, TokenStore, create_token, revoke_token
-from assent._device.grants import list_grants
+from assent._device.grants import _stored_grants, list_grants
 from assent._device.locating import RETIRED, SUCCESSOR, find_datadir
 from assent._device.renewal import renewal
 from assent._device.renewal.retiring import advance
@@ -47,6 +47,7 @@ from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.records.tokens import Scope
 from cluster.signer.judge.grants import GrantBody, sign_grant
+from taproot import OFFER
 
 ASKING = OPEN.replace("then: approve", "then: ask")
 SEATS = (
@@ -158,6 +159,18 @@ def test_the_whole_device_changes_over_with_what_is_left_of_its_grants(world, tm
     assert read_config(datadir.beside(RETIRED)).state_store.store_id == "chosen"
     assert not renewal.retirement(datadir).old_keys
     assert "assent member connect 127.0.0.1:5555/" in next(renewal.reconnection_steps(datadir))
+
+
+def test_the_successor_knows_the_offers_whose_grants_are_over(world, tmp_path):
+    datadir, offer, emptied = device_of(world, tmp_path), OFFER + bytes(32), b"w" * 32
+    left, body = left_of_grants(world, datadir), GrantBody(emptied, offer, 9, 1, 9, "", 0, bytes(32))
+    with opened(datadir) as party:
+        entry = GrantRecord(0, *sign_grant(body, world.seats["node0"].identity.sign))
+        party.append_records(entry, wallet_id=emptied)
+    advance(ignore, datadir, PASSPHRASE)
+    assert left_of_grants(world, datadir) == left
+    with opened(datadir) as party:
+        assert offer in _stored_grants(party).offers
 
 
 def test_a_node_that_was_rolled_back_passes_on_no_grant(world, tmp_path):

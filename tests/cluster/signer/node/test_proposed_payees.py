@@ -221,6 +221,11 @@ def test_it_waits_for_the_owners_own_change_and_never_replaces_it() -> None:
     assert world.listing() == world.everyone
 
 
+def test_a_policy_without_channels_takes_no_offer() -> None:
+    world = SupplierWorld()
+    assert world.ends(world.propose_payee(to=f"offer:{'ab' * 32}")) == {("not-taken", "no-channels")}
+
+
 def test_a_node_without_the_key_says_so_and_keeps_its_policy() -> None:
     world = SupplierWorld()
     world.propose_policy("node2", COMPANY.replace(", payees: suppliers", ""))

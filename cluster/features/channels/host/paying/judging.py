@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment, PaymentJudged
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Progress
 from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.tails import TAIL_REVISION
 from lightning.log.certificates import check_payment_verdict
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
@@ -167,7 +168,8 @@ class Judging:
         if has_room and (reason := self._why_unpayable(pending)) is not None:
             self._ledger.stop(pending, reason)
         elif has_room and self._desk.open_job(pending.request, self._wallet.context.turn):
-            pending.progress, pending.trouble, pending.ask_at_ms = Progress.UNDECIDED, None, 0
+            pending.progress, pending.ask_at_ms = Progress.UNDECIDED, 0
+            pending.trouble = _older_approvers(self._wallet) if pending.invoice.is_blinded else None
             self._teller.note(pending)
             self._wallet.log.wake()
         else:
@@ -180,6 +182,13 @@ class Judging:
         except Refusal as refusal:
             return shown(refusal) if refusal.tag in _UNPAYABLE else None
         return None
+
+
+def _older_approvers(wallet: WalletParts) -> Refused | None:
+    revision, people = wallet.context.versions.revision, wallet.context.roster.people
+    older = ", ".join(person.name for person in people if 0 < revision(person.identity) < TAIL_REVISION)
+    text = f"it is not approved yet, and {older[:200]} can read it only with Assent 0.14 or later"
+    return trouble(UNDECIDED, text) if older else None
 
 
 def why_stopped(wallet: WalletParts, pending: Pending) -> Refused | None:
