@@ -6,7 +6,7 @@ from hashlib import sha256
 
 from curve import Point, ecdsa_verify
 from lightning.gossip.graph import MAX_PUBLIC_CHANNELS, NO_LIMIT_MSAT, Edge, Graph, Node
-from lightning.wire.features import ONION_MESSAGES, feature_bits, offers
+from lightning.wire.features import feature_bits, relays_messages
 from lightning.wire.gossip import ChannelAnnouncement, ChannelUpdate, NodeAnnouncement
 from lightning.wire.messages import encode_message
 
@@ -71,9 +71,7 @@ def take_update(graph: Graph, update: ChannelUpdate, now_s: int) -> bool:
 def take_node(graph: Graph, said: NodeAnnouncement, now_s: int) -> None:
     """Note whether a node of the graph relays onion messages, if it signed the announcement, and that is the newest."""
     if graph.has_node(said.node) and is_newer(graph, said, now_s) and is_signed_by(said.node, said):
-        graph.nodes[said.node] = Node(
-            said.timestamp, offers(feature_bits(said.features[-8:]), ONION_MESSAGES)
-        )
+        graph.nodes[said.node] = Node(said.timestamp, relays_messages(feature_bits(said.features[-9:])))
         graph.changed.add(said.node)
 
 

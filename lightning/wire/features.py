@@ -15,6 +15,7 @@ GOSSIP_QUERIES = 6
 BASIC_MPP = 16
 ONION_MESSAGES = 38
 SIMPLE_CLOSE = 60
+MESSAGES_ALONG_CHANNELS = 66
 SIMPLE_TAPROOT = 80
 
 _EXPECTED = (0, 8, 12, 14, 22, 26, 44)
@@ -47,6 +48,11 @@ CHANNEL_TYPE = feature_vector([SIMPLE_TAPROOT])
 def offers(features: Features, feature: int) -> bool:
     """Return True if `features` has the feature, as optional or as required."""
     return feature in features or feature + 1 in features
+
+
+def relays_messages(features: Features) -> bool:
+    """Return True if a node relays onion messages along its channels. Eclair announces only one of the two features."""
+    return offers(features, ONION_MESSAGES) or offers(features, MESSAGES_ALONG_CHANNELS)
 
 
 def unknown_required(features: Features) -> list[int]:

@@ -138,3 +138,7 @@ def test_a_failure_before_the_path_leaves_it_usable(failure):
     payment.fail(*failure)
     detour = link(payment.graph, "peer", "b", 90_000)
     assert payment.find()[0].real_edges == (detour,) and min(payment.graph.doubts) > 0
+
+
+def test_a_path_without_a_delay_gets_no_htlc_that_honest_hops_must_refuse():
+    assert Payment(way("peer", delta=0)).find()[0].expiry == TIP + 18

@@ -145,3 +145,9 @@ def test_nodes_join_a_file_that_has_none_and_leave_with_their_last_channel(path)
     with closing(sqlite3.connect(path, isolation_level=None)) as database:
         database.execute("DELETE FROM channels")
         assert not stored(path).nodes and not database.execute("SELECT * FROM nodes").fetchall()
+
+
+@pytest.mark.parametrize("bit", [38, 39, 66, 67])
+def test_either_feature_makes_a_node_a_relay(process, bit):
+    process.turn(announcement(1, "a", "b"), update(1, "a", "b"), node_announcement("a", [bit]))
+    assert process.gossip.graph.nodes[node("a")].relays
