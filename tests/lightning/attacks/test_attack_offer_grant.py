@@ -128,7 +128,8 @@ def test_a_revoked_offer_asks_until_it_has_a_new_grant():
     assert drained_msat(world, 10_000, 5_000) == 30_000
     world.nodes.answer("node0", GrantEnded(member.node.judge.grants.all[0].grant.id))
     for _ in range(3):
-        assert world.tags(order := ordered(world, 1_000), [0]) == {UNDECIDED}
+        order = ordered(world, 1_000)
+        assert world.tags(order, [0]) == {UNDECIDED}
         world.owners_say(order, yes=True, by=[0])
         assert world.tags(order) == {None}
         world.nodes.snapshot("node0")

@@ -49,6 +49,7 @@ from policy.profile.spend_words import describe
 from policy.profile.values import Destinations
 from policy.verdict import Outcome
 from taproot import OutPoint
+from taproot.spend import spend_of_payment
 
 DAY = 24 * HOUR_MS
 
@@ -401,11 +402,14 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(profile(text), known).outcome is Outcome.APPROVE
         assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
-    if name == "is_signer_payee":  # only rules that name an invoice's signer use it
-        signer = BY_CHANNEL.spend.invoices[0].payee.hex()
+    if name in {"is_signer_payee", "needs_grant"}:  # only payments to offers use these facts
+        paid = BY_CHANNEL.spend.channel_payment
+        assert paid is not None
+        spend = spend_of_payment(replace(paid, invoice=replace(paid.invoice, offer_id=bytes(32))))
+        known, signer = replace(BY_CHANNEL, spend=spend, is_signer_payee=True), paid.invoice.payee.hex()
         text = tier(f"when: {{by_channel: true, pays_only: ['script:ff{signer}']}}\n    then: approve")
-        assert judge(profile(text), replace(BY_CHANNEL, is_signer_payee=True)).outcome is Outcome.APPROVE
-        assert judge(profile(text), replace(BY_CHANNEL, **change_)).outcome is Outcome.REFUSE
+        assert judge(profile(text), known).outcome is Outcome.APPROVE
+        assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
     if name == "calendar_ms":  # only conditions on the date and time use it
         hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))
