@@ -71,8 +71,9 @@ class Payees:
         if not name or looks_like_payee(name) or is_link(name):  # or a label could redirect an address
             return act
         with suppress(UsageError):
-            Typed.payee(act.to, self.service.wallet(act.wallet).public.network)
-            return act
+            source = Typed.payee(act.to, self.service.wallet(act.wallet).public.network).source
+            if source is None or source.lnurl is None or "." in source.lnurl.host:  # `ann@work` is a name
+                return act
         try:
             self.fetch(act.wallet)
         except ClusterError as error:

@@ -10,11 +10,13 @@ import re
 import socketserver
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
+from assent._device.phone.page_files import page_folder
 from assent._device.shipped import shipped
 from assent.ui.access import Access
 from cluster.errors import ConfigError, StateError
@@ -36,6 +38,7 @@ _HOST = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:[0-9]{1,5})?")
 _TYPES = {
     ".html": "text/html; charset=utf-8",
     ".mjs": "text/javascript; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
     ".css": "text/css; charset=utf-8",
     ".svg": "image/svg+xml",
 }
@@ -59,8 +62,11 @@ def page_files() -> dict[str, Path]:
     index = folder / "desk" / "index.html"
     if not index.is_file():
         raise ConfigError(f"{index} is missing; reinstall Assent", code="dashboard-missing")
-    files = (file for file in folder.rglob("*") if file.suffix in _TYPES.keys() - {".html"})
-    return {"/": index} | {f"/{file.relative_to(folder).as_posix()}": file for file in files}
+    files = (file for file in folder.rglob("*") if file.suffix in _TYPES.keys() - {".html", ".js"})
+    served = {"/": index} | {f"/{file.relative_to(folder).as_posix()}": file for file in files}
+    with suppress(ConfigError):  # only the built phone app has the decoder of QR codes
+        served |= {f"/qr/{file.name}": file for file in page_folder().glob("qr/*.js")}
+    return served
 
 
 class _Rejected(Exception):

@@ -4,7 +4,7 @@ import { t } from "./text.mjs";
 
 // For animated codes, `missing` receives each code and returns the progress, or a falsy value once all have arrived.
 export async function scan(missing = () => "") {
-  const { decodeQR } = await import("./qr/decode.js");
+  const { decodeQR } = await import("./qr/decode.js").catch(() => { throw new Error(t("scan.no-decoder")); });
   const stream = await navigator.mediaDevices?.getUserMedia({ video: { facingMode: "environment", width: 1280 } }).catch(() => {});
   if (!stream) throw new Error(t("scan.no-camera"));
   const video = Object.assign(el("video", { playsinline: true, autoplay: true }), { muted: true, srcObject: stream });

@@ -1,6 +1,7 @@
 // The camera, and the round trip to an air-gapped signer. {first} is the first device's name.
 export default {
   "scan.title": "Scan a QR code",
+  "scan.no-decoder": "This installation cannot scan. Paste the text instead.",
   "scan.no-camera": "The camera is not allowed. Allow it in this device's settings, or paste the text.",
 
   "carry.begin": "Carry to the air-gapped signer",
