@@ -1,7 +1,7 @@
 // Words the errors of the node and the first device, which are written for a terminal.
 import { money } from "./amounts.mjs";
 import { has, t } from "./text.mjs";
-import { firstDevice, withoutCommands } from "./words.mjs";
+import { firstDevice, plain, visible, withoutCommands } from "./words.mjs";
 
 // An error for the owner. `field` is the id of the input that it is about.
 export class Failure extends Error {
@@ -12,8 +12,9 @@ export class Failure extends Error {
 }
 
 // Return the Failure for a reply `{error, code, field, problem, limit_sats}`. A code without a text keeps its English.
+// {text} is the whole error: with a clause left out, a payee's words in it could pass for the app's.
 export function failure({ error, code = "", field, problem, limit_sats: limit }) {
   const key = [problem && `error.${code}.${problem}`, limit && `error.${code}.limit`, `error.${code}`].find((one) => one && has(one));
-  const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice(), text: withoutCommands(error) }) : withoutCommands(error);
+  const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice(), text: plain(visible(error ?? "")) }) : withoutCommands(error);
   return new Failure(text || t("error.unknown"), { code, field, problem });
 }

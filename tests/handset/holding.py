@@ -15,6 +15,18 @@ from handset.browser import Browser, Phone
 STARTS_S = 180.0
 """The timeout for a first start under load, which compiles the interpreter."""
 
+CAMERA = """void (navigator.mediaDevices.getUserMedia = async () => {
+  const rows = %s, canvas = Object.assign(document.createElement('canvas'), { width: 640, height: 480 });
+  const pen = canvas.getContext('2d');
+  setInterval(() => {
+    pen.fillStyle = '#eee';
+    pen.fillRect(0, 0, 640, 480);
+    pen.fillStyle = '#222';
+    rows.forEach((row, y) => row.forEach((dark, x) => dark && pen.fillRect(150 + 5 * x, 60 + 5 * y, 5, 5)));
+  }, 300);
+  return canvas.captureStream();
+})"""
+
 
 def create_key(phone: Phone) -> list[str]:
     """Accept the invitation on the screen, and return the new seed phrase."""

@@ -25,6 +25,7 @@ from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.features.phone.device.chosen_files import review_files_at
 from cluster.features.phone.device.members import still_held
+from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.messages.codec import encode
 
 HERE = Path(__file__).parent
@@ -95,7 +96,7 @@ class Worker:
                 return {"reply": self.ask(said["request"], proven=bool(secret))}
             return {"reply": self.acts[act](**said)}
         except ClusterError as error:
-            return {"error": str(error), "code": error.code}
+            return error_reply(error)
 
     def ask(self, request: Said, *, proven: bool = False) -> Said:
         """Query the phone's node, creating the proof as the real worker does."""

@@ -18,8 +18,10 @@ from profiles.shipped import NAMES, texts
 from signers.reshare_runs import first, forge, hosts
 
 from cluster.features.phone.device.selfcheck import check_answers
+from cluster.features.phone.device.typed import Typed
 from cluster.io.settings.files import parse_settings, profile_of_texts
 from cluster.io.settings.time_zones import _names, zone_of
+from cluster.protocol.inputs.lnurl import read_lnurl
 from cluster.protocol.keys.sealed import seal_with_key
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.wallets.backup_paper import qr_png
@@ -127,6 +129,38 @@ def forms() -> Answers:
     yield "why a policy asks", asked_because.__name__
 
 
+def sources() -> Answers:
+    offer = (
+        "lno1qgsqvgnwgcg35z6ee2h3yczraddm72xrfua9uve2rlrm9deu7xyfzrcgqgfcszsxvdhkven9v5fqgumgdacpvggrqryylmvj"
+        "flhpy7wnyvcq0amwa3dmkdu7v5zkzuxpdc5gf6thy9us"
+    )
+    invoice = (
+        "lni1qqs8dxkck3w0j4skjxx3q8gc2t69j953cln6eyf7q6x9kkr637n0y8szyqrzymjxzydqkkw24ufxqslttwlj3s608f0rx2sl"
+        "c7etw0833zgs7zqzzwyq5pnrdanxvet9zgz8x6r0wqtzzqcqep87myj0acf8n5erxqrlwmhvtwan08n9q4shpstw9zzwjaep09gz"
+        "qp3zderpzxstt8927ynqg044h0egcd8n5h3n9g0u0v4h8ncc3yg02gpp8zzcyypqamqggqfk8u56m2gq9wxa7pheqh7hd0qezdkp"
+        "n82cgmzewn34yhaqa5patfzpndfznd887wwzt9vzmxdaajv8ffwxzcdqxm59ctxdnhwtn4czr3s50v6988x6ggqcdgthw6havmzh"
+        "sprzezq432wahksy7tu3m0rsyq72qngkdr93m7gfy7p0zh0vc3k7s08rczwk922gmk39njxdsaqgqvqryqqqqqqqqqqqqqqqqqqq"
+        "qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5vlrc6tj9jqrsqz9e3q7vgvnwhgkzd3r85uf4q"
+        "sjpy6yz8wg35tgqryqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqpgsu"
+        "qqqqqqqqqqqqqqysqqqqqqqqqqqqzyqqqqqqqqqqqqqqpfqpqx5zp2xfft6h2r0q7pe4g6v58me8emetz2t3gzpwz9uw4agk4zgq"
+        "4h924gpp8z9wqvpqqq9syypspjz0akfylmsj08fjxvq87ahwckamx70x2ptpwrqku2yya9mjz70sgp57sgqpuayk6z5t8u7dygcm"
+        "g47auh65trceh59j5wwj74j05kgk726z9un54y3uve240ryntpm84merr2cjvgyguemhn0h6xj2wta59"
+    )
+    blinded = (
+        "lnbcrt50n1qqqqqqppp5ugv7j7tp5cytj2s0efgdwp9dfkc2dcjzggqzq5wgpnw3m9zdsdeqdq2vdhkven9v55tsqqqqqqqqqqqq"
+        "qqysqqqqqqqqqqqqzyqqqqqqqqqqqqqqqqsuv9rmx3feekjzqxr2zamk4ltxc4uqgckgs9v2nhda5p8jlywmcupq84dygxd4y2d5"
+        "uleecfv4stvehhkfsa99cctp5qmwshpvekwaewwhxgqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq"
+        "qqqqqqqqqqqqqqqqqqqqqqpge7835hytyq8qqytnzpucsexaw3vymzx0fcn2ppyzf5gywu3rgk3jqqqqqqqqqqqqqqqqqqqqqqqq"
+        "qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq9p4yqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq"
+        "qqqqqqpq9qgq7u2vswp65n9efdegr829upqhrjljjrpnw2htfnvhf8p20qfqvy4ryazfk70xd4m649n4tv8rnqs060y2xv9ddf56"
+        "qnkzhyud0e66dxgqxw2txf"
+    )
+    lnurl = read_lnurl("lnurlp://example.com/pay?id=1").text
+    for text in (offer, f"bitcoin:?lno={offer}".upper(), "Shop@example.com", lnurl, blinded):
+        yield text[:12], Typed.payee(text, Network.REGTEST)
+    yield "an offer's invoice", read_invoice(invoice, Network.REGTEST)
+
+
 def seeds() -> Answers:
     secret = bytes(range(32))
     yield "X25519", crypto_scalarmult_base(secret)
@@ -170,7 +204,16 @@ def resharing() -> Answers:
 def main() -> None:
     require_c_backend()
     check_answers()
-    answers = [*policies(), *yaml_texts(), *addresses(), *forms(), *seeds(), *clusters(), *resharing()]
+    answers = [
+        *policies(),
+        *yaml_texts(),
+        *addresses(),
+        *forms(),
+        *sources(),
+        *seeds(),
+        *clusters(),
+        *resharing(),
+    ]
     for what, answer in answers:
         print(f"{what}: {sha256(repr(answer).encode()).hexdigest()[:16]} {answer!r:.120}")
     print(f"{len(answers)} answers")

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from ui.test_acts import Page
 from worlds import swaps
 from worlds.http_api import PaperApi
+from worlds.lnurl_server import lnurl_server
 from worlds.pairings import raises_code
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_service import ServedPocket
@@ -35,7 +36,13 @@ from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.invoice_payloads import CancelInvoice, PayQuoted, QuoteInvoice
+from cluster.protocol.requests.invoice_payloads import (
+    CancelInvoice,
+    PayQuoted,
+    PaySource,
+    QuoteInvoice,
+    QuoteSource,
+)
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.phone_requests import needs_owner
 from taproot.invoices import read_invoice
@@ -262,6 +269,15 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     counter.wallet_service.barred, counter.wallet_service.payers = frozenset, ["node0"]
     with raises_code(assent.ClusterError, "not-a-payer"):
         counter(QuoteInvoice(text))
+    with lnurl_server(lambda msat: an_invoice()) as server:
+        form = {"wallet": "vault", "to": server.address, "amount": "2100 sat"}
+        assert (app.act("quote-invoice", **form)["code"], server.asked) == ("not-a-payer", [])
+        counter.wallet_service.payers = None
+        monkeypatch.setattr("assent.phone.lightning.MAX_UNSIGNED_PER_HOUR", 9)
+        paid = app.act("pay", spend=app.act("quote-invoice", **form)["spend"], proven=True)
+        assert app.act("channel-payment", wallet="vault", **paid)["address"] == server.address
+        assert app.act("quote-invoice", **form)["earlier"]["id"] == paid["payment"]
+    assert needs_owner(PaySource("channels", bytes(16), text, 0, "", QuoteSource(server.address, None, None)))
 
 
 def test_a_device_does_not_believe_a_first_device_that_swaps_an_invoice(home):

@@ -17,7 +17,7 @@ import segno
 from e2e.joined import FRIEND, root_of
 from e2e.tour import free_port
 from handset import webkit
-from handset.holding import Held
+from handset.holding import CAMERA, Held
 from worlds.provider import Provider
 from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice
@@ -33,17 +33,6 @@ FOREIGN = """void ((get) => { navigator.credentials.get = async (asked) => {
   return { response: earlier.response, getClientExtensionResults: () => ({ prf }) };
 } })(navigator.credentials.get.bind(navigator.credentials))"""
 REPLAYED = "void (navigator.credentials.get = async () => earlier)"
-CAMERA = """void (navigator.mediaDevices.getUserMedia = async () => {
-  const rows = %s, canvas = Object.assign(document.createElement('canvas'), { width: 640, height: 480 });
-  const pen = canvas.getContext('2d');
-  setInterval(() => {
-    pen.fillStyle = '#eee';
-    pen.fillRect(0, 0, 640, 480);
-    pen.fillStyle = '#222';
-    rows.forEach((row, y) => row.forEach((dark, x) => dark && pen.fillRect(150 + 5 * x, 60 + 5 * y, 5, 5)));
-  }, 300);
-  return canvas.captureStream();
-})"""
 CLEARED = "new Promise((done) => { indexedDB.deleteDatabase('assent').onsuccess = () => done(true); })"
 
 

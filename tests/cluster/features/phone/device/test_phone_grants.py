@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from worlds.members import DAY_MS, MemberWorld
+from worlds.offers import Issuer
 from worlds.pairings import raises_code
 from worlds.seated_phone import SeatedPhone
 from worlds.spends import STRANGER
@@ -163,3 +164,10 @@ def test_bad_terms_are_reported_at_their_field(owner):
     for changed in ({"must_sign": "nobody"}, {"must_sign": "", "payments": "1"}):
         with raises_code(UsageError, "invalid-field"):
             owner.drafts(**changed)
+
+
+def test_a_phone_makes_no_grant_for_an_offer_since_it_never_judges_one(monkeypatch):
+    owner = Owner(monkeypatch)
+    for to in (Issuer().offer(), f"offer:{'ab' * 32}", "shop@example.com"):
+        with raises_code(UsageError, "invalid-field"):
+            owner.drafts(to=to)

@@ -1,0 +1,175 @@
+"""A phone and the dashboard pay an offer or a Lightning address once, and check what the first device fetches."""
+
+# ruff: noqa: F811
+
+import dataclasses
+import time
+
+import pytest
+from handset.sources import Handset, dashboard_of, settle
+from money.test_one_bill_one_payment import SATS, made, purse, times_paid  # noqa: F401
+from money.test_paying_sources import MSAT, link_of, payee, server, shop  # noqa: F401
+from msgspec.structs import replace
+from worlds.btcd import MINER
+from worlds.offers import Issuer, forged, key_of
+from worlds.pairings import raises_code
+
+from assent.phone.tokens import Tokens
+from cluster.errors import PeerError, UsageError
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.requests.invoice_payloads import GetChannelPayment, GetLightning, SourceQuoted
+from taproot import Network
+from taproot import offer_invoices as lni
+
+AMOUNT = f"{SATS} sat"
+
+
+@pytest.fixture
+def phone(purse):
+    return Handset(purse)
+
+
+@pytest.fixture(params=["phone", "dashboard"])
+def opens(request, purse, monkeypatch):
+    return lambda: Handset(purse) if request.param == "phone" else dashboard_of(purse, monkeypatch)
+
+
+def quote(page, to, amount=AMOUNT, **more):
+    return page("quote-invoice", wallet="vault", to=to, amount=amount, **more)
+
+
+def pay(page, quoted):
+    return page("pay", spend=quoted["spend"])
+
+
+def listed(page):
+    return page("lightning", wallet="vault", fresh=True)["wallets"][0]["payments"]
+
+
+def test_only_the_owners_word_about_the_newest_payment_pays_again(purse, opens, payee):
+    (to, fetches), page, other = payee, opens(), opens()
+    first, rival = quote(page, to), quote(other, to)
+    paid = pay(page, first)["payment"]
+    assert pay(page, first)["code"] == pay(other, rival)["code"] == "stale-draft"
+    assert not quote(opens(), to, after=paid)["earlier"]["may_repeat"]
+    settle(purse)
+    earlier = quote(opens(), f"LIGHTNING:{to.upper()}")["earlier"]
+    assert (earlier["id"], earlier["may_repeat"], len(fetches), times_paid(purse)) == (paid, True, 2, (0, 1))
+
+    second, rival = quote(page, to, after=paid), quote(other, to, after=paid)
+    newest = pay(page, second)["payment"]
+    settle(purse)
+    assert pay(other, rival)["code"] == "stale-draft"
+    assert (quote(page, to, after=paid)["earlier"]["id"], times_paid(purse)) == (newest, (0, 2))
+    shown = {(each["to"], each["address"], bool(each["preimage"])) for each in listed(opens())}
+    assert shown == {(first["to"], to if "@" in to else "", True)}
+
+
+def test_a_lost_answer_and_a_replay_after_a_restart_pay_once(purse, phone, payee):
+    def lost(_):
+        raise PeerError("no answer", code="first-device-unreachable")
+
+    quoted = quote(phone, payee[0])
+    phone.lie = lost
+    assert pay(phone, quoted)["code"] == "outcome-unknown"
+    settle(purse)
+    replayed = dataclasses.replace(phone.service, tokens=Tokens()).answer("vault", phone.sent[-1])
+    assert (quote(Handset(purse), payee[0])["earlier"]["id"], times_paid(purse)) == (replayed.id, (0, 1))
+
+
+def test_an_amount_is_needed_only_if_the_payee_sets_none(purse, phone, shop, server):
+    for to, amount, problem in (
+        (shop.offer(), "", "empty"),
+        (shop.offer(MSAT), "9 sat", "differs"),
+        (server.address, "", "payee"),
+        (server.address, "1 BTC", "payee"),
+    ):
+        error = quote(phone, to, amount)
+        assert (error["field"], error["problem"]) == ("amount", problem)
+    server.terms |= {"minSendable": MSAT, "maxSendable": MSAT}
+    blinded, _ = purse.cluster.peer.network.blinded_invoice(MSAT, int(time.time()))
+    for to in (shop.offer(MSAT + 1), link_of(shop.offer(), ""), server.lnurl, blinded):
+        pay(phone, quote(phone, to, ""))
+        settle(purse)
+        assert not quote(phone, to, "").get("spend")
+    assert times_paid(purse) == (0, 4)
+
+
+def test_a_phone_refuses_an_invoice_that_is_not_for_what_was_entered(purse, phone, shop, server):
+    offer, issuer, thief = shop.offer(), shop.issuer, Issuer("thief")
+    for to, invoice, code in (
+        (offer, thief.invoice(thief.offer(), MSAT), "draft-mismatch"),
+        (offer, issuer.invoice(shop.offer(0, "cake"), MSAT), "draft-mismatch"),
+        (offer, issuer.invoice(offer, MSAT + 1), "draft-mismatch"),
+        (offer, purse.cluster.peer_invoice(MSAT)[0], "draft-mismatch"),
+        (offer, issuer.invoice(offer, MSAT, signer=key_of("thief")), "malformed-reply"),
+        (offer, forged(issuer.invoice(offer, MSAT), {lni.HASH: bytes(32)}), "malformed-reply"),
+        (server.address, purse.cluster.peer_invoice(MSAT + 1)[0], "draft-mismatch"),
+        (server.address, thief.invoice(thief.offer(), MSAT), "draft-mismatch"),
+    ):
+        phone.lie = lambda answer, text=invoice: SourceQuoted(replace(answer.found, invoice=text))
+        assert quote(phone, to)["code"] == code
+
+
+def test_a_phone_takes_no_other_invoices_receipt(purse, phone, server):
+    paid, (other, preimage) = pay(phone, quote(phone, server.address)), purse.cluster.peer_invoice(MSAT)
+    phone.lie = lambda answer: replace(answer, invoice=other, preimage=preimage.hex())
+    assert phone("channel-payment", wallet="vault", **paid)["code"] == "malformed-reply"
+
+
+def test_a_device_cannot_pass_its_own_invoice_off_as_that_of_an_address(purse, phone, server):
+    own, _ = purse.cluster.peer_invoice(MSAT)
+    phone.lie = lambda answer: SourceQuoted(replace(answer.found, invoice=own))
+    quoted = quote(phone, server.address)
+    phone.lie = lambda answer: answer
+    assert (pay(phone, quoted)["code"], listed(phone)) == ("stale-draft", [])
+
+
+@pytest.mark.parametrize("to", ["shop@example.com", Issuer().offer()], ids=["address", "offer"])
+def test_no_transaction_is_drafted_for_a_source(to):
+    with raises_code(UsageError, "no-channel-wallet"):
+        Typed.read(to, AMOUNT, Network.REGTEST)
+
+
+def test_only_one_half_of_a_link_is_paid(purse, shop, monkeypatch):
+    page, link = dashboard_of(purse, monkeypatch), link_of(shop.offer())
+    assert page("read-payee", wallet="vault", to=link)["has_offer"]
+    draft = page("draft", wallet="vault", to=link, rate="2")
+    pay(page, quote(page, link, ""))
+    assert "error" in pay(page, draft)
+    settle(purse)
+    assert not page("draft", wallet="vault", to=link, rate="2").get("spend")
+    assert times_paid(purse) == (0, 1)
+
+
+def test_a_saved_name_with_an_at_sign_is_no_lightning_address(purse, monkeypatch):
+    monkeypatch.setattr("assent.ui.payees.Payees.called", lambda *_: {MINER: "ann@work"})
+    page = dashboard_of(purse, monkeypatch)
+    assert page("read-payee", wallet="vault", to="ann@work")["to"] == MINER
+    assert page("read-payee", wallet="vault", to="ann@work.example")["is_source"]
+
+
+def test_an_invoice_that_no_answer_can_hold_is_refused_and_spoils_no_list(purse, phone, shop):
+    shop.terms = {"changes": {201: bytes(5_500)}}
+    assert quote(phone, shop.offer())["code"] == "relay-too-large"
+    purse("pay", shop.offer(), f"{SATS}sat")
+    assert listed(phone) == []
+
+
+def test_an_older_phone_gets_only_what_it_can_read(phone, shop, server):
+    by_offer, by_address = (pay(phone, quote(phone, to))["payment"] for to in (shop.offer(), server.address))
+    [shown] = phone.service.answer("vault", GetLightning()).wallets[0].payments
+    assert (shown.id, shown.ext) == (by_address, ())
+    with raises_code(UsageError, "unknown-payment"):
+        phone.service.answer("vault", GetChannelPayment("channels", by_offer))
+
+
+def test_an_older_first_device_still_lists_its_payments(phone, shop):
+    def older(answer):
+        if phone.sent[-1].ext or isinstance(answer, SourceQuoted):
+            raise PeerError("too old", code="upgrade-needed")
+        return answer
+
+    phone.lie = older
+    assert (listed(phone), listed(phone), len(phone.sent)) == ([], [], 3)
+    assert quote(phone, shop.offer())["code"] == "upgrade-needed"
