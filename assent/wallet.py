@@ -359,7 +359,7 @@ class Wallet(WalletAccess):
         """Pay a Lightning invoice through this wallet's channels if they can, and otherwise by a swap.
 
         `invoice` may also be an offer, a Lightning address, an LNURL or a link with one. Those take `amount_msat`,
-        unless the payee fixes it. An offer needs a channel.
+        unless the offer or the link fixes it. An offer needs a channel.
 
         `via` allows only one way, as do a cap on the routing fee and the URL of a swap `provider`. A swap takes at
         least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from itertools import accumulate
 from pathlib import Path
 
@@ -28,7 +29,15 @@ from taproot.invoices import is_lightning
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link, read_link
 
-__all__ = ["Payee", "PayeeList", "listed_payees", "read_payees", "uploaded_payees"]
+__all__ = [
+    "Payee",
+    "PayeeList",
+    "listed_payees",
+    "may_be_label",
+    "read_payees",
+    "unclear_name",
+    "uploaded_payees",
+]
 
 _MAX_OUTPUTS_VBYTES = 100_000 - 113
 """The largest standard transaction, less its header, one key path input and the change."""
@@ -113,10 +122,31 @@ def _means_source(
     text = arguments[0]
     if len(arguments) == 1 and not everything and (source := linked_source(text, network)) and source.script:
         skips_address |= bool(source.msat) and (read_link(text).sats or 0) < least_sats(source.script)
-    may_be_label = not (skips_address or is_lightning(text) or is_link(text)) and "@" in text
-    return names_source(text, skips_address=skips_address) and not (
-        may_be_label and labels.addresses_named(text)
-    )
+    if not names_source(text, skips_address=skips_address):
+        return False
+    if skips_address or not may_be_label(text):
+        return True
+    if not (looks_like_payee(text.strip()) or ":" in text):  # it has no domain
+        return False
+    if named := labels.addresses_named(text):
+        if labels.is_own(named[0]):  # a token or a phone can set such a label
+            raise unclear_name(text, "is the label of one of your own addresses")
+        return False
+    payees = [name for at, name in labels.of("addr").items() if "@" in name and not labels.is_own(at)]
+    for name in get_close_matches(text.lower(), map(str.lower, payees), 1, 0.9):
+        raise unclear_name(text, f"resembles the label {shown(name, 100)}")
+    return True
+
+
+def may_be_label(text: str) -> bool:
+    """Return True for `name@host`, which can be a label as well as a Lightning address."""
+    return "@" in text and not (is_lightning(text) or is_link(text))
+
+
+def unclear_name(text: str, reason: str) -> UsageError:
+    """Return the error for a Lightning address by which the user may mean a Bitcoin address."""
+    advice = f"give the Bitcoin address, or for the Lightning address write lightning:{shown(text, 100)}"
+    return UsageError(f"{shown(text, 100)} {reason}; {advice}", code="ambiguous-payee")
 
 
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:

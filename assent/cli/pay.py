@@ -12,8 +12,9 @@ from typing import Any
 import click
 
 from assent._client.channels.payments.choosing import Via
-from assent._client.payees import PayeeList, read_payees
+from assent._client.payees import PayeeList, may_be_label, read_payees, unclear_name
 from assent._client.paying import pay_order, preview_order
+from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo
@@ -197,7 +198,7 @@ def pay(call: Call, **given: Any) -> None:
 
         has_route = bool(typed.provider) or options.via is Via.CHANNEL
         relay = partial(pay_relayed, call, typed.wallet, order, typed.read, typed.payees)
-        relay(has_route=has_route, wait_s=wait_s, yes=typed.yes, dry_run=typed.dry_run)
+        relay(via=options.via, has_route=has_route, wait_s=wait_s, yes=typed.yes, dry_run=typed.dry_run)
     else:
         _pay_here(call, typed, order, options.with_wallet(call, typed.payees), wait_s)
 
@@ -237,6 +238,12 @@ def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed)
     network, typed, has_file = command.wallet.book.wallet.network, given.payees, given.batch is not None
     with reading_bill(order, typed, has_file=has_file):
         asked = read_with_names(call, command, partial(given.read, network, command.wallet.labels), typed)
+        if (
+            asked.source
+            and may_be_label(name := typed[0])
+            and was_payee_name(command.wallet.book, name, asked.source.id)
+        ):
+            raise unclear_name(name, "was the name of a Bitcoin address in an earlier payment")
         order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
     command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
     command.has_rows = has_file

@@ -126,7 +126,7 @@ CHANNEL_SCHEMAS = {
         "returns the same payment.",
         "invoice": "A BOLT 11 invoice with an amount, an offer, a Lightning address, an LNURL, or a `bitcoin:` link "
         "with one of them.",
-        "amount_msat": "What the payee gets. Needed unless the payee fixes the amount, which it must then equal.",
+        "amount_msat": "What the payee gets. Needed unless `invoice` names the amount, which it must then equal.",
         "note": "Shown to the approvers, marked as unverified.",
         "max_fee_msat": "The most that routing may cost. The default is that of `assent pay`.",
     },

@@ -12,8 +12,6 @@ from typing import NamedTuple
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.channels.payments.sources import offer_invoice, source_bill, with_fetched
-from assent._client.channels.stored_capacity import read_totals
-from assent._client.channels.warnings import ChannelWarningCode
 from assent._client.lightning.lnurl_fetching import fetch_invoice
 from assent._client.payments.accepting import Accepted, Submission, accepted_before
 from assent._client.payments.order import Order
@@ -23,7 +21,7 @@ from assent.http.intake import Intake
 from assent.http.orders import keyed_order
 from assent.http.sharing import Shared
 from assent.http.threads import busy, in_own_thread
-from cluster.errors import ClusterError, Refused, StateError
+from cluster.errors import ClusterError, StateError
 from cluster.protocol.inputs.sources import read_source
 from cluster.protocol.records.tokens import TokenRecord
 
@@ -122,12 +120,9 @@ class SourceIntake:
             earlier := accepted_before(wallet, authority, Submission(bill, token), CHANNEL_INTAKE)
         ) is not None:
             return earlier
-        totals = read_totals(wallet.ledger)
-        if totals and any(warning.code is ChannelWarningCode.FROZEN for warning in totals.warnings):
-            raise Refused("the wallet is frozen; repeat this request after the freeze", code="wallet-frozen")
         assert bill.source is not None
         if (lnurl := source.lnurl) is not None:
-            fetch = partial(fetch_invoice, lnurl, bill.source.msat or None, network, wallet.socks)
+            fetch = partial(fetch_invoice, lnurl, bill.source.msat, network, wallet.socks)
         else:
             assert source.offer is not None
             desk = self._desk_of(wallet.ledger.wallet_id)

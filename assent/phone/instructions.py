@@ -15,6 +15,7 @@ from assent._client.payees import Payee as ParsedPayee
 from assent._client.payment_state.model import OPEN, fingerprint
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.repeats import find_named
@@ -30,7 +31,7 @@ from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
-from cluster.protocol.inputs.sources import linked_source
+from cluster.protocol.inputs.sources import linked_source, names_source, read_source
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
@@ -40,6 +41,7 @@ from cluster.protocol.requests.wallet_payloads import (
     DraftTransfer,
     FeeQuote,
     FeeQuotes,
+    Payee,
     QuoteFees,
 )
 from policy.profile.wording import sats
@@ -62,6 +64,7 @@ class _Draft:
 
     plan: Plan
     wish: DraftTransfer | DraftCancel | DraftBump | None
+    order: Order | None = None
 
 
 @dataclass(slots=True)
@@ -73,8 +76,8 @@ class DeviceInstructions:
 
     def draft_payment(self, wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Drafted:
         """Plan a payment for `device`, by the repeat rules of `assent pay`. Nothing is stored."""
-        planner = _planner_for(wallet, device, wish)
         with _naming(wallet, device, b""):
+            planner = _planner_for(wallet, device, wish)
             match = planner.repeat().match
         with _naming(wallet, device, b"" if match is None else match.id):
             Broadcaster(
@@ -83,7 +86,7 @@ class DeviceInstructions:
             plan = planner()
             _check_permitted(wallet, device, plan)
         is_over = plan.was_broadcast or (match is not None and match.stop is not None)
-        return self._offer(wallet, device, _Draft(plan, wish), has_transaction=not is_over)
+        return self._offer(wallet, device, _Draft(plan, wish, planner.order), has_transaction=not is_over)
 
     def draft_cancel(self, wallet: SyncedWallet, device: str, wish: DraftCancel) -> Drafted:
         """Plan the withdrawal or cancellation of a payment that `device` may cancel. Nothing is stored."""
@@ -107,7 +110,9 @@ class DeviceInstructions:
     def quote_fees(self, wallet: SyncedWallet, device: str, wish: QuoteFees) -> FeeQuotes:
         """Return a new payment's fee at each target that works. An invoice has none, as planning it makes a swap."""
         quotes = []
-        for within in () if any(is_lightning(payee.to) for payee in wish.payees) else wish.targets:
+        for within in (
+            () if any(is_lightning(p.to) or names_source(p.to) for p in wish.payees) else wish.targets
+        ):
             transfer = DraftTransfer(wish.payees, within=within, everything=wish.everything)
             with suppress(ClusterError):
                 planner = _planner_for(wallet, device, transfer)
@@ -132,7 +137,7 @@ class DeviceInstructions:
                 has_rows = isinstance(draft.wish, DraftRows) or len(plan.payment.outputs) > 1
                 screen_plan(client, wallet, plan, has_rows=has_rows)
                 authority = Authority.of(client, wallet.ledger.wallet_id)
-                plan = _store(wallet, device, plan, draft.wish, authority)
+                plan = _store(wallet, device, plan, draft.wish, authority, draft.order)
             if plan.attempt is not None:
                 self._allowance.add(device, plan.attempt)
             self._drafts.issue(wallet, device, _Draft(plan, None), token)
@@ -170,6 +175,7 @@ def _store(
     shown: Plan,
     wish: DraftTransfer | DraftCancel | DraftBump,
     authority: Authority,
+    drafted: Order | None,
 ) -> Plan:
     """Plan the instruction again at the fee rate that was shown, and store it if the result is the same."""
     if shown.attempt is not None:
@@ -177,7 +183,7 @@ def _store(
     planner = (
         _replacement_planner(wallet, shown.payment.id, wish)
         if isinstance(wish, DraftCancel | DraftBump)
-        else _planner_for(wallet, device, wish)
+        else _planner_for(wallet, device, wish, drafted)
     )
 
     def checked(earlier: Plan | None) -> Plan:
@@ -213,7 +219,9 @@ def _check_bumpable(wallet: SyncedWallet, payment_id: bytes) -> None:
         )
 
 
-def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> PaymentPlanner:
+def _planner_for(
+    wallet: SyncedWallet, device: str, wish: DraftTransfer, drafted: Order | None = None
+) -> PaymentPlanner:
     network = wallet.book.wallet.network
     order = Order(
         PaymentKind.SWEEP if wish.everything else PaymentKind.PAY,
@@ -228,6 +236,12 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
     )
     if not wish.payees or (wish.everything and len(wish.payees) > 1):
         raise UsageError("a payment needs a payee, and sending all funds exactly one", code="no-payee")
+    if (
+        drafted is not None and drafted.source_name and drafted.swapped
+    ):  # only the invoice that was shown is paid
+        return InvoicePayment(drafted.swapped, replace(drafted, fee=order.fee)).planner(wallet)
+    if len(wish.payees) == 1 and names_source(wish.payees[0].to) and not (wish.everything or wish.replaces):
+        return _swap_for_source(wallet, order, wish.payees[0])
     if any(is_lightning(payee.to) for payee in wish.payees):
         if len(wish.payees) > 1 or wish.everything or wish.again:
             raise UsageError("a Lightning invoice is paid alone, and only once", code="invoice-not-alone")
@@ -248,6 +262,19 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
                 f"{sats(output.sats)} is below the dust limit; pay {sats(limit)} or more", code="dust-output"
             )
     return PaymentPlanner(wallet, order)
+
+
+def _swap_for_source(wallet: SyncedWallet, order: Order, payee: Payee) -> PaymentPlanner:
+    from assent._client.channels.payments.choosing import Via
+    from assent._client.channels.payments.intake import invoice_of
+    from assent._client.channels.payments.sources import sourced_order
+
+    def unlock() -> ClientSession:
+        raise ValueError("only an offer needs the client's keys, and no swap pays one")
+
+    command, source = PaymentCommand(wallet, unlock), read_source(payee.to, wallet.book.wallet.network)
+    order = sourced_order(command, order, source, 1000 * payee.sats or None, via=Via.SWAP)
+    return InvoicePayment(invoice_of(order), order).planner(wallet)
 
 
 def _check_permitted(wallet: SyncedWallet, device: str, plan: Plan) -> None:

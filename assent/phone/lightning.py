@@ -183,10 +183,12 @@ class DeviceLightning:
     def _pay(
         self, client: ClientSession, wallet: SyncedWallet, wish: payloads.PayQuoted
     ) -> payloads.ChannelPaymentShown | Failed:
-        """Queue a payment. The token is its key, so that a replay finds it, also after a restart."""
+        """Queue a payment. The token is its default key, so that a replay finds it, also after a restart."""
         key, origin = self._key(wish.token), Origin.TERMINAL if self.device == HERE else Origin.DEVICE
-        if isinstance(wish, payloads.PaySource) and (stored := wallet.ledger.index.with_key(key)):
-            return self._payment_shown(payment_with_id(wallet, stored), wish)
+        if isinstance(wish, payloads.PaySource):
+            key = wish.asked.key or key
+            if stored := wallet.ledger.index.with_key(key):
+                return self._payment_shown(payment_with_id(wallet, stored), wish)
         try:
             order = Order(
                 PaymentKind.INVOICE,

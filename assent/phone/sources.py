@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.sources import source_bill, sourced_order, with_fetched
+from assent._client.payments.bills import Match
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.order import Order
@@ -23,7 +24,10 @@ __all__ = ["confirmed_order", "fetched_order"]
 def fetched_order(command: PaymentCommand, wish: QuoteSource) -> Order | EqualPayment:
     """Return the order for a new invoice, or else the payment that the request repeats."""
     source = read_source(wish.source, command.wallet.book.wallet.network)
-    bill = source_bill(Order(PaymentKind.INVOICE, again=wish.after is not None), source, wish.amount_msat)
+    terms = Order(
+        PaymentKind.INVOICE, again=wish.after is not None, key=wish.key, is_key_random=wish.key is None
+    )
+    bill = source_bill(terms, source, wish.amount_msat)
     if (equal := _equal_payment(command.wallet, bill, wish.after)) is not None:
         return equal
     order = sourced_order(command, bill, source, wish.amount_msat, is_named=False, via=Via.CHANNEL)
@@ -38,7 +42,7 @@ def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Orde
     """Return `order` for the invoice that was quoted. Raise StalePlan if an equal payment has started since."""
     asked = wish.asked
     source = read_source(asked.source, wallet.book.wallet.network)
-    order = replace(order, again=asked.after is not None, is_key_random=True)
+    order = replace(order, again=asked.after is not None, is_key_random=asked.key is None)
     bill = source_bill(order, source, asked.amount_msat, wish.max_fee_msat)
     if _equal_payment(wallet, bill, asked.after) is not None:
         raise StalePlan("an equal payment has started since this one was reviewed; nothing more was paid")
@@ -47,7 +51,9 @@ def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Orde
 
 def _equal_payment(wallet: SyncedWallet, bill: Order, after: str | None) -> EqualPayment | None:
     """Return the payment that a bill repeats. The wish to pay again holds for one payment, so an old screen cannot."""
-    if (earlier := synced_earlier(wallet, replace(bill, again=False))) is None:
+    if (
+        earlier := synced_earlier(wallet, replace(bill, again=False))
+    ) is None or earlier.match is Match.ONLY_KEY:
         return None
     record, may_repeat = earlier.payment.record, synced_earlier(wallet, replace(bill, again=True)) is None
     if may_repeat and record.id.hex() == after:

@@ -222,14 +222,16 @@ def test_a_revocation_ends_requests_that_fetch_or_wait(api, monkeypatch):
     assert (len(api.server.asked), api.payments()) == (2, [])
 
 
-def test_a_frozen_wallet_fetches_nothing_and_still_answers_a_repeat(api):
+def test_a_server_cannot_choose_the_amount(api):
+    api.server.terms |= {"minSendable": MSAT, "maxSendable": MSAT}
+    assert (api.pay("a", amount_msat=None).error[1], api.server.invoices) == ("invalid-amount", [])
+
+
+def test_the_members_and_no_stored_report_decide_about_a_freeze(api):
     cluster = api.purse.cluster
     assert api.pay("a").status == 201 and api.settle() == ["confirmed"]
     for node in cluster.roster.nodes:
         cluster.answer(node.name, Freeze(cluster.wallet.wallet_id))
     api.purse.serve(lambda wallet: not read_totals(wallet.ledger).sendable_msat)
-    assert (api.pay("b").error, api.pay("a").status, len(api.server.asked)) == (
-        (422, "wallet-frozen"),
-        200,
-        2,
-    )
+    assert (api.pay("b").status, api.pay("a").status) == (201, 200)
+    assert sorted(api.settle()) == ["confirmed", "failed"]

@@ -4,6 +4,7 @@ import pytest
 from money.test_from_a_partner import Partner
 from money.test_invoices import fresh, home, mined, pocket, provider, shop  # noqa: F401
 from msgspec.structs import replace
+from worlds.lnurl_server import lnurl_server
 
 from chain.source import ChainTx
 from cluster.admin.sessions import Sessions
@@ -51,3 +52,17 @@ def test_a_forged_receipt_is_not_believed(partner):
     partner.lies(GetStanding, forged)
     failed = partner("pay", fresh(), fails=7)
     assert (failed["error"]["code"], failed["outcome"]) == ("malformed-reply", "pending")
+
+
+def test_a_lightning_address_is_paid_once_and_only_its_amount(partner, pocket, provider):
+    with lnurl_server(lambda _: fresh()) as server:
+        words = "pay", server.address, "50000sat"
+        for more in (("--key", "tea"), ()):
+            assert partner(*words, *more, fails=5)["outcome"] == "pending"
+        pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
+        pocket("swap", "list")
+        assert partner(*words, fails=11)["outcome"] == pocket(*words, fails=11)["outcome"] == "already_paid"
+        assert [partner(*words, "--key", "tea")["preimage"]] == [shop(text).hex() for text in server.invoices]
+        other = (Payee(fresh(), 0),)
+        partner.lies(DraftTransfer, lambda wish: partner.counter(replace(wish, payees=other), "node0"))
+        assert partner("pay", server.address, "40000sat", fails=8)["error"]["code"] == "draft-mismatch"

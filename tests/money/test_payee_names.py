@@ -70,3 +70,24 @@ def test_a_label_on_an_own_address_does_not_take_a_payees_name(labels: Labels) -
 
     assert paid({}) == address_to_script(own, Network.REGTEST)
     assert paid({ACME: "acme"}) == address_to_script(ACME, Network.REGTEST)
+
+
+def read_named(labels: Labels, name: str, learn=lambda: None):
+    typed = (name, "1btc")
+    return with_learned_names(lambda: read_payees(typed, Network.REGTEST, labels), typed, labels, learn)
+
+
+def test_a_name_that_only_the_nodes_know_comes_before_a_lightning_address(labels: Labels) -> None:
+    name = "bills@acme"
+    assert read_named(labels, name, lambda: _store({ACME: name}, labels)).payees
+
+
+@pytest.mark.parametrize(
+    "name", ["Bills@Acme.example", "bils@acme.example", "ann@work", "customer@shop.example"]
+)
+def test_a_name_that_may_mean_a_label_or_a_lightning_address_pays_neither(labels: Labels, name: str) -> None:
+    labels.put("addr", ACME, "bills@acme.example")
+    labels.put("addr", SupplierWorld().wallet.public.address(WalletPath(RECEIVE, 1)), "customer@shop.example")
+    with pytest.raises(UsageError):
+        read_named(labels, name)
+    assert read_named(labels, f"lightning:{name}").source

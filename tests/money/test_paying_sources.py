@@ -2,6 +2,7 @@
 
 # ruff: noqa: F811
 
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -23,12 +24,15 @@ from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.paging import page_of_payments
 from cluster.errors import NoQuorum, UsageError
 from cluster.protocol.inputs.sources import read_source
+from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.table import note
 from cluster.protocol.requests.notes import read_note
 from lightning.onion.messages import INVOICE, INVOICE_ERROR
-from taproot import Network, script_to_address
+from taproot import Network, offers, script_to_address
 
 MSAT, AMOUNT = 1000 * SATS, f"{SATS}sat"
 PAID = "already-paid", "already_paid"
@@ -209,14 +213,21 @@ def test_bad_input_gets_one_line_and_reaches_no_member(purse, shop, server):
     assert (shop.requests, server.invoices, len(purse.cluster.payments)) == ([], [], known)
 
 
-def test_an_address_and_its_lnurl_are_one_source_that_may_fix_the_amount(purse, server):
+def test_an_address_and_its_lnurl_are_one_source_that_may_fix_the_amount(purse, server, monkeypatch):
     server.terms |= {"minSendable": MSAT, "maxSendable": MSAT}
-    purse("pay", server.address)
+    error = purse("pay", server.address, fails=2)["error"]  # nobody would see the server's price
+    assert (error["code"], server.invoices) == ("invalid-amount", [])
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "assent.cli.money.paying._Owner.is_present", property(bool, lambda *_: None), raising=False
+        )
+        patch.setattr("assent.cli.money.paying.confirmed_by_user", bool)
+        purse("pay", server.address)
     server.terms |= {"minSendable": 2 * MSAT, "maxSendable": 2 * MSAT}  # its price has moved
     lnurl = encoded(server.url + WELL_KNOWN)
     for words in ([server.address], [lnurl.upper(), AMOUNT], [f"bitcoin:?lightning={lnurl}"]):
         assert refusal(purse("pay", *words, fails=11)) == PAID
-    assert len(server.asked) == 2
+    assert len(server.asked) == 3
 
 
 def test_the_source_is_shown_everywhere_and_the_note_stays_private(purse, payee, shop, server, monkeypatch):
@@ -274,6 +285,8 @@ def test_a_label_comes_before_a_lightning_address(purse, server):
     purse("label", MINER, server.address)
     purse("pay", server.address, AMOUNT, *FEE)
     assert server.asked == [] and f"lightning:{server.address}" in purse.said
+    purse("label", MINER, "")
+    assert refusal(purse("pay", server.address, AMOUNT, fails=2)) == ("ambiguous-payee", None)
     purse("pay", f"lightning:{server.address}", AMOUNT)
     assert times_paid(purse) == (1, 1)
 
@@ -306,7 +319,7 @@ def test_a_program_pays_a_source_by_key(purse, payee):
 def test_a_lookup_does_not_grow_with_the_payments_to_a_source(purse, server):
     source, counts = read_source(server.address, Network.REGTEST), []
     with purse.opened() as (client, wallet):
-        for keys in (range(2), range(2, 80)):
+        for keys in (range(2), range(2, 40)):
             stored(client, wallet, *(fetched(client, wallet, server.address, str(key)) for key in keys))
             steps = []
             wallet.book._db.set_progress_handler(lambda steps=steps: steps.append(1), 1)
@@ -315,3 +328,52 @@ def test_a_lookup_does_not_grow_with_the_payments_to_a_source(purse, server):
             wallet.book._db.set_progress_handler(None, 1)
             counts.append(len(steps))
     assert counts[1] - counts[0] < len(keys)  # a scan takes several steps for each row
+
+
+def test_a_repeat_of_again_that_missed_its_receipt_pays_no_third_time(purse, server):
+    words, peer = ("pay", server.address, AMOUNT), purse.cluster.peer
+    purse(*words)
+    peer.network.is_holding = True
+    purse(*words, "--again", "--wait", "1s", fails=5)
+    peer.network.is_holding = False
+    peer.release()
+    purse.serve(lambda wallet: all(each.final for each in page_of_payments(wallet, 9).payments))
+    assert refusal(purse(*words, "--again", fails=11)) == PAID
+    for count in (3, 4):
+        assert (purse(*words, "--again")["outcome"], len(server.invoices)) == ("paid", count)
+
+
+def recover(purse):
+    """Leave the client as a recovery does: with its wallets, and without its payments."""
+    shutil.rmtree("client")
+    shutil.copytree("made", "client")
+    with purse.opened() as (client, wallet), wallet.ledger.locked():
+        client.party.store.append([note(ProgramsHeld(1))])
+
+
+def test_a_recovered_client_does_not_take_a_forgotten_payment_for_unpaid(purse, server):
+    words = "pay", server.address, AMOUNT
+    purse(*words, "--key", "tea")
+    recover(purse)
+    for more in ((), ("--key", "tea")):
+        result = purse(*words, *more, fails=4)
+        assert (result["error"]["code"], result.get("outcome")) == ("programs-held", None)
+    assert (purse(*words, "--again")["outcome"], len(server.invoices)) == ("paid", 2)
+
+
+@pytest.mark.parametrize("is_forgotten", [False, True])
+def test_a_link_whose_address_was_paid_without_its_offer_is_not_paid_again(purse, shop, is_forgotten):
+    """A client that ignores `lno=` stores only the address."""
+    link = link_of(shop.offer())
+    purse("pay", *ADDRESS, "--key", "tea")
+    for more in ((), ("--key", "tea")):
+        assert purse("pay", link, "--wait", "0s", *more)["outcome"] == "already_paid"
+    for _ in range(6):
+        purse.node.confirm()
+    if is_forgotten:
+        recover(purse)
+    assert (refusal(purse("pay", link, fails=11)), shop.requests) == (PAID, [])
+
+
+def test_one_item_of_an_offer_with_quantities_is_paid(purse, shop):
+    assert purse("pay", shop.offer(MSAT, changes={offers.MOST: 5}))["amount_msat"] == MSAT

@@ -29,7 +29,7 @@ _MAX_REDIRECTS = 3
 
 
 def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) -> Invoice:
-    """Return a new invoice for exactly `msat`, or without it for the payee's fixed price.
+    """Return a new invoice for exactly `msat`, or with None for the payee's price, which a person must confirm.
 
     Raises:
         UsageError: the payee does not take this amount, or the LNURL is not for paying.
@@ -48,13 +48,17 @@ def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) 
         if not re.match(r"(?i)\s*(lightning:)?ln(bc|tb)", text):
             raise ValueError("the reply has no BOLT 11 invoice")
         invoice = read_invoice(text, network)
-        if invoice.amount_msat != msat:
-            raise ValueError(f"its invoice is for {msats(invoice.amount_msat)}, not {msats(msat)}")
+        _check_amount(invoice, msat)
     except ValueError as problem:
         reason = str(problem).removesuffix(LOCAL_HINT.lower())
         advice = "" if ";" in reason else "; try later, or ask the payee for an invoice"
         raise PeerError(f"no invoice from {lnurl.shown}: {reason}{advice}", code="no-invoice") from None
     return invoice
+
+
+def _check_amount(invoice: Invoice, msat: int) -> None:
+    if invoice.amount_msat != msat:
+        raise ValueError(f"its invoice is for {msats(invoice.amount_msat)}, not {msats(msat)}")
 
 
 def _amount(lnurl: Lnurl, terms: dict[str, str], msat: int | None) -> int:

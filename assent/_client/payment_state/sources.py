@@ -7,10 +7,19 @@ from sqlite3 import Connection
 from typing import NamedTuple
 
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.tails import PAYMENT_SOURCE
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 
-__all__ = ["SOURCE_TABLE", "SourceBill", "index_source", "paying_source", "source_name", "source_of"]
+__all__ = [
+    "SOURCE_TABLE",
+    "SourceBill",
+    "index_source",
+    "paying_source",
+    "source_name",
+    "source_of",
+    "was_payee_name",
+]
 
 SOURCE_TABLE = """
 CREATE TABLE IF NOT EXISTS payment_source (source BLOB, msat INTEGER, number INTEGER, script BLOB, is_fetched INTEGER,
@@ -74,3 +83,10 @@ def paying_source(book: WalletDb, bill: SourceBill) -> Iterator[bytes]:
     while rows := book.rows(_PAYING, bill.id, bill.msat, bill.script, bool(bill.name), below):
         [(below, payment_id)] = rows
         yield payment_id
+
+
+def was_payee_name(book: WalletDb, name: str, source_id: bytes) -> bool:
+    """Return True if a payment that was not for this source has a payee of this name. This reads every payment."""
+    query = "SELECT body FROM payment_record WHERE instr(body, ?) AND NOT instr(body, ?)"
+    records = (decode(body, PaymentRecord) for (body,) in book.rows(query, name.encode(), source_id))
+    return any(output.name == name for record in records for output in record.outputs)

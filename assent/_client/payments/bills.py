@@ -16,6 +16,7 @@ from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
 from cluster.protocol.records.payments import PaymentKind
+from taproot.invoices import read_invoice
 
 __all__ = ["Earlier", "Match", "earlier_payment", "is_named_retry", "live_here", "retried_elsewhere"]
 
@@ -202,6 +203,9 @@ def _by_source(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
         is_meant = is_repeated(newest.state, newest.payment, order)
     else:
         is_meant = not (order.again and (channel.preimage or channel.is_unproven))
+        # A repeat of the command that made a second payment, and missed its receipt, must not make a third.
+        if channel.preimage and newest.payment.record.again and not order.is_key_random:
+            is_meant |= wallets[newest.wallet].swaps.is_awaited(read_invoice(channel.order.invoice))
     if is_meant:
         yield newest
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
+from assent._client.payments.order import Order
 from assent.node import Node
 from cluster.admin.draft_verbs import WeighDraft
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
@@ -12,7 +13,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import Drafted, PaymentShown
 from taproot import Invoice, Payment, Spend
 
-__all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
+__all__ = ["check_fetched", "check_lockup", "check_receipt", "check_relayed_bump"]
 
 
 def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) -> None:
@@ -28,24 +29,37 @@ def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) ->
     node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, payment.kind == "sweep"))
 
 
-def check_lockup(spend: Spend, invoice: Invoice) -> None:
-    """Raise Misbehaviour unless `spend` pays one proven swap of `invoice`, and the rest as change."""
-    swaps = [out for out in spend.outputs if out.swap is not None and out.swap.invoice.text == invoice.text]
-    if len(swaps) != 1:
+def check_fetched(invoice: Invoice, bill: Order) -> None:
+    """Raise Misbehaviour unless an invoice has a bill's amount and offer. Nothing ties one to a Lightning address."""
+    assert bill.source is not None
+    offer_id = bill.source.id if bill.source.name.startswith("offer:") else b""
+    if invoice.offer_id != offer_id or bill.source.msat not in (0, invoice.amount_msat):
+        raise Misbehaviour(
+            "the first device sent an invoice for another payee or amount than you entered; it may be compromised",
+            code="draft-mismatch",
+        )
+
+
+def check_lockup(spend: Spend, invoice: Invoice | None) -> Invoice:
+    """Return the invoice of the one proven swap that `spend` pays besides change: `invoice`, if that is given."""
+    swaps = [(out, out.swap.invoice) for out in spend.outputs if out.swap is not None]
+    if len(swaps) != 1 or (invoice is not None and swaps[0][1].text != invoice.text):
         raise Misbehaviour(
             "the first device drafted a payment that is not for this invoice, so this device rejects it; "
             "the first device may be compromised: freeze the wallet on all devices",
             code="draft-mismatch",
         )
-    check_payees(spend, [Payment(swaps[0].script_pubkey, swaps[0].amount_sats)])
+    [(lockup, paid)] = swaps
+    check_payees(spend, [Payment(lockup.script_pubkey, lockup.amount_sats)])
+    return paid
 
 
-def check_receipt(payment: PaymentShown, invoice: Invoice) -> None:
-    """Raise Waiting while a payment has no preimage of `invoice`, and PeerError if it never will have one."""
+def check_receipt(payment: PaymentShown, payment_hash: str) -> None:
+    """Raise Waiting while a payment has no preimage of this hash, and PeerError if it never will have one."""
     progress = payment.invoice
     if progress is not None and progress.preimage:
         preimage = bytes.fromhex(progress.preimage.zfill(64))
-        if hashlib.sha256(preimage).digest() != invoice.payment_hash:
+        if hashlib.sha256(preimage).hexdigest() != payment_hash:
             raise PeerError("the first device reports a receipt of another invoice", code="malformed-reply")
     elif progress is not None and progress.stage == "refunded":
         raise PeerError(

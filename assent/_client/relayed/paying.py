@@ -16,7 +16,7 @@ from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
-from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
+from assent._client.relayed.checks import check_fetched, check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
@@ -55,7 +55,7 @@ from cluster.protocol.requests.wallet_payloads import (
 )
 from taproot import CHANGE, Invoice, Payment, script_to_address
 
-__all__ = ["FirstDeviceNotice", "RelayedCommand"]
+__all__ = ["FirstDeviceNotice", "RelayedCommand", "already_started"]
 
 _LOOK_EVERY_S = 1.0
 
@@ -87,6 +87,7 @@ class RelayedCommand:
         is_attended: a user confirms the summary, so no other draft may take its place.
         payment: the latest report of the payment that the command is about.
         may_be_stored: the instruction was sent, and the first device has not refused it.
+        source_text: the typed source of invoices, or the link that has one.
     """
 
     service: ServiceConnection
@@ -96,6 +97,8 @@ class RelayedCommand:
     is_attended: bool = False
     payment: PaymentShown | None = None
     may_be_stored: bool = False
+    source_text: str = ""
+    _invoice: Invoice | None = None
     _is_new_bill: bool = False
     _was_broadcast: bool = True
     _reported: set[Event] = field(default_factory=set)
@@ -104,9 +107,7 @@ class RelayedCommand:
         """Fetch and check the draft of `order`. The nodes' verdicts are missing, as only a client can ask for them."""
         drafted, subject = self._draft(self._transfer(order), order)
         if subject is None or drafted.payment is not None:
-            raise UsageError(
-                "this payment has already started, so it cannot be previewed", code="already-started"
-            )
+            raise already_started()
         spend = subject.spend
         coins = tuple(str(coin.outpoint) for coin in spend.inputs)
         change_sats = sum(out.amount_sats for out in spend.outputs if out.path and out.path.branch == CHANGE)
@@ -117,7 +118,27 @@ class RelayedCommand:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
         subject = self._instruct(self._transfer(order), order)
         wish = GetStanding(self._payment_id(), "pay", _txid(subject))
-        return self._follow(wish, order.swapped)
+        return self._follow(wish, order.swapped or self._invoice)
+
+    def follow_in(self, holder: str, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
+        """Wait for a payment of the wallet `holder`: a repeated one, or that of an invoice which was just confirmed."""
+        self.may_be_stored, self._was_broadcast = True, confirmed is None
+        self.service = ServiceConnection.open(self.service.node.datadir, holder)
+        return self._follow(GetStanding(payment_id, "pay", ""), confirmed)
+
+    def confirm(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+        """Have the user confirm the summary, and send the instruction."""
+        proof, self.may_be_stored = self.authorise(), True
+        try:
+            return self._ask(wish, kind, proof)[1]
+        except RelayError as error:
+            raise PeerError(
+                f"{error}; the first device may have accepted it, so see `assent payments` or repeat this command",
+                code=error.code,
+            ) from None
+        except ClusterError:
+            self.may_be_stored = False
+            raise
 
     def bump(self, wish: DraftBump) -> PaymentResult:
         """Raise the fee of a signed payment that this device started, and wait for the replacement."""
@@ -165,6 +186,8 @@ class RelayedCommand:
             )
         if order.swapped is not None:
             payees = [Payee(order.swapped.text, order.swapped.amount_sats)]
+        elif order.source is not None:
+            payees = [Payee(self.source_text, order.source.msat // 1000, payees[0].name if payees else "")]
         return DraftTransfer(
             tuple(payees),
             order.note,
@@ -182,17 +205,10 @@ class RelayedCommand:
             drafted, subject = self._draft(wish, order)
             if _repeats_bump(wish, drafted, subject):
                 return subject
-            proof, drafts_left = self.authorise(), drafts_left - 1
-            self.may_be_stored = True
+            drafts_left -= 1
             try:
-                accepted = self._ask(ConfirmDraft(drafted.token), Accepted, proof)[1]
-            except RelayError as error:
-                raise PeerError(
-                    f"{error}; the first device may have accepted it, so see `assent payments` or repeat this command",
-                    code=error.code,
-                ) from None
+                accepted = self.confirm(ConfirmDraft(drafted.token), Accepted)
             except ClusterError as error:
-                self.may_be_stored = False
                 if error.code != "stale-draft" or not drafts_left:
                     raise
             else:
@@ -211,7 +227,10 @@ class RelayedCommand:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
             self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
         if subject is not None:
-            if order is not None:
+            if order is not None and order.source_name:
+                self._invoice = check_lockup(subject.spend, None)
+                check_fetched(self._invoice, order)
+            elif order is not None:
                 _check(subject, order)
             elif isinstance(wish, DraftBump):
                 check_relayed_bump(self.service.node, subject, drafted)
@@ -243,7 +262,9 @@ class RelayedCommand:
                     raise
             else:
                 late_s = time.monotonic() - deadline
-                if (result := self._result(standing, late_s)) and _has_receipt(standing, invoice, late_s):
+                if (result := self._result(standing, late_s)) and (
+                    wish.role != "pay" or _has_receipt(standing, invoice, late_s)
+                ):
                     return result
             time.sleep(_LOOK_EVERY_S)
 
@@ -287,6 +308,11 @@ class RelayedCommand:
         return self.payment.id
 
 
+def already_started() -> UsageError:
+    """Return the error for a dry run that repeats a payment."""
+    return UsageError("this payment has already started, so it cannot be previewed", code="already-started")
+
+
 def _repeats_bump(wish: Wish, drafted: Drafted, subject: Subject | None) -> bool:
     """Return True if the draft is the payment's present transaction, so that there is nothing to confirm."""
     return (
@@ -298,7 +324,9 @@ def _has_receipt(standing: Standing, invoice: Invoice | None, late_s: float) -> 
     """Return False while the command should go on waiting for the preimage of `invoice`, if it pays one."""
     try:
         if invoice is not None:
-            check_receipt(standing.payment, invoice)
+            check_receipt(standing.payment, invoice.payment_hash.hex())
+        elif (repeated := standing.payment.invoice) is not None:
+            check_receipt(standing.payment, repeated.payment_hash)
     except Waiting:
         if late_s >= 0:
             raise

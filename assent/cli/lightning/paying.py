@@ -17,7 +17,7 @@ from assent._client.channels.payments.choosing import (
 )
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
-from assent._client.dry_run import Preview, preview_plan
+from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payees import PayeeList
@@ -29,7 +29,7 @@ from assent._client.payments.wording import msats
 from assent.cli.call import Call
 from assent.cli.channel_wallets import only_payer
 from assent.cli.lightning.swap_view import swap_facts
-from assent.cli.money.paying import unpaid_on_usage_error
+from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from cluster.errors import ClusterError, UsageError
@@ -105,7 +105,7 @@ def pay_over_lightning(
     dry_run: bool,
 ) -> None:
     """Pay the invoice or the source of `asked`, or else the order's own invoice: through channels, or by a swap."""
-    _check_options(order, asked)
+    check_options(order, asked)
     network, via, cap_msat = command.wallet.book.wallet.network, options.via, options.max_fee_msat
     order, is_named = replace(order, kind=PaymentKind.INVOICE), bool(options.wallet)
     if asked.source is not None:
@@ -125,32 +125,9 @@ def pay_over_lightning(
     _by_swap(call, command, InvoicePayment(invoice, order, options.provider), dry_run=dry_run)
 
 
-def _check_options(order: Order, asked: PayeeList) -> None:
-    is_for_chain = order.leaf or order.offline or order.life_ms or order.may_queue
-    if asked.invoice and (is_for_chain or order.again):
-        raise UsageError(
-            "give a Lightning invoice without --leaf, --offline, --again, --expires or --queue",
-            code="invoice-not-alone",
-        )
-    if asked.source and (is_for_chain or order.replaces is not None):
-        with unpaid_on_usage_error(may_be_paid=True):
-            text = f"pay {asked.source.name} without --leaf, --offline, --replaces, --expires or --queue"
-            raise UsageError(text, code="invoice-not-alone")
-
-
 def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
     if dry_run:
-        quoted = quote(command, order)
-        text = (
-            f"{msats(quoted.amount_msat)} through the channels of wallet {quoted.wallet}, fee about "
-            f"{msats(quoted.fee_msat)} and at most {msats(quoted.max_fee_msat)}; the nodes were not asked, and "
-            "nothing was paid"
-        )
-        as_transaction = asdict(
-            Preview((), -(-quoted.fee_msat // 1000), 0, 0, (), "the nodes were not asked")
-        )
-        facts = {**(as_transaction if order.links else {}), "via": Via.CHANNEL, **asdict(quoted)}
-        call.output.give(facts, call.output.amounts(text))
+        print_quote(call.output, quote(command, order), is_link=bool(order.links))
         return
     try:
         _print_receipt(call.output, pay_by_channel(command, order), is_link=bool(order.links))

@@ -10,6 +10,9 @@ from functools import partial
 
 from msgspec.structs import asdict
 
+from assent._client.channels.payments.choosing import ChannelQuote, Via
+from assent._client.channels.payments.relayed import pay_by_channels
+from assent._client.channels.payments.sources import source_bill
 from assent._client.client_device import client_device
 from assent._client.fees import Fee
 from assent._client.payee_names import check_names, learn_from_own_node, with_learned_names
@@ -19,6 +22,7 @@ from assent._client.relayed.connection import OwnerProof, RelayError, ServiceCon
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed, with_channels
 from assent.cli.call import Call
+from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer
@@ -72,6 +76,7 @@ def pay_relayed(
     read: Callable[[Network, Labels], PayeeList],
     typed: Sequence[str],
     *,
+    via: Via | None,
     has_route: bool,
     wait_s: int,
     yes: bool,
@@ -84,19 +89,26 @@ def pay_relayed(
     with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
         service = command.service
         asked = _read_with_names(service, read, typed)
-        if asked.source is not None:
-            where = client_device(service.node.datadir)
-            raise ConfigError(f"to pay {asked.source.name}, run this command on {where}", code="wrong-role")
         _check_options(service, order, has_route=has_route)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
-        order = order.paying(asked.payees)
+        order, result = order.paying(asked.payees), None
+        if source := asked.source or next((payee.source for payee in asked.payees), None):
+            command.source_text = source.text
+        if asked.source is not None:
+            check_options(order, asked)
+            # The first device would draft a link's address, and not a swap.
+            _check_options(service, order, has_route=bool(asked.source.script) and via is Via.SWAP)
+            order = source_bill(order, asked.source, asked.msat)
+            result = pay_by_channels(command, order, asked.source, via, dry_run=dry_run)
         if asked.invoice:
             invoice = parse_invoice(asked.invoice, service.wallet.public.network)
             order = replace(order, kind=PaymentKind.INVOICE, swapped=invoice)
-        if dry_run:
+        if isinstance(result, ChannelQuote):
+            print_quote(call.output, result)
+        elif dry_run:
             print_preview(call.output, command.preview(order))
-        elif (result := command.pay(order)).payment.invoice is not None and asked.invoice:
+        elif (result := result or command.pay(order)).payment.invoice is not None and not asked.payees:
             preimage = result.payment.invoice.preimage
             facts = {**asdict(result), **asdict(result.payment.invoice)}
             call.output.give(facts, f"paid; the receipt (preimage): {preimage}")

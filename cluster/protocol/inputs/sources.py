@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_link, payee_name, read_destination
@@ -33,6 +33,7 @@ class Source:
     offer: Offer | None = None
     msat: int | None = None
     script: bytes = b""
+    text: str = field(default="", repr=False, compare=False)
 
 
 def names_source(text: str, *, skips_address: bool = False) -> bool:
@@ -49,11 +50,11 @@ def names_source(text: str, *, skips_address: bool = False) -> bool:
 def read_source(text: str, network: Network) -> Source:
     """Parse a source, or raise UsageError. An expired offer passes, since it may have been paid in time."""
     if not is_link(text):
-        return _read_bare(text, network)
+        return replace(_read_bare(text, network), text=text)
     link = parse_link(text, "the payment link")
     source = _read_bare(_source_in(link), network)
     script = read_destination(text, network, "the payment link").script if link.addresses else b""
-    return replace(source, msat=1000 * link.sats if link.sats else source.msat, script=script)
+    return replace(source, msat=1000 * link.sats if link.sats else source.msat, script=script, text=text)
 
 
 def linked_source(text: str, network: Network) -> Source | None:

@@ -65,6 +65,7 @@ class QuoteSource(Payload, frozen=True, tag="quote-source"):
     source: LongText
     amount_msat: Msat | None
     after: PaymentId | None
+    key: ShortText | None = None
 
 
 class PaySource(PayQuoted, frozen=True, tag="pay-source"):

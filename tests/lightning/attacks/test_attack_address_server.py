@@ -6,7 +6,7 @@ from worlds.pairings import raises_code
 from worlds.socks import proxy
 from worlds.stub_internet import DOMAIN, PUBLIC, mainnet_invoice, stub_internet
 
-from assent._client.lightning import public_hosts
+from assent._client.lightning import lnurl_fetching, public_hosts
 from cluster.errors import PeerError
 from taproot import Network
 
@@ -36,6 +36,12 @@ def test_an_invoice_for_another_amount_is_refused(net, msat):
     net.server.make_invoice = lambda _: mainnet_invoice(msat)
     with raises_code(PeerError, "no-invoice"):
         net.fetch(21_000)
+
+
+def test_without_that_check_the_server_sets_the_amount(net, monkeypatch):
+    monkeypatch.setattr(lnurl_fetching, "_check_amount", lambda *_: None)
+    net.server.make_invoice = lambda _: mainnet_invoice(22_000)
+    assert net.fetch(21_000).amount_msat == 22_000
 
 
 @pytest.mark.parametrize("step", [WELL_KNOWN, "callback", "/callback"])

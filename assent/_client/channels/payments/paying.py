@@ -34,6 +34,13 @@ def pay_by_channel(command: PaymentCommand, order: Order) -> PaymentResult:
         Waiting: the payment can still succeed; call again to follow it.
         ClusterError: with any other class, this call has paid nothing, and has started nothing that still can.
     """
+    result = _pay(command, order)
+    if order.source_name and order.key is None:
+        command.wallet.swaps.store_awaited(invoice_of(order), is_awaited=False)
+    return result
+
+
+def _pay(command: PaymentCommand, order: Order) -> PaymentResult:
     wallet = command.wallet
     check_channel_wallet(wallet)
     with all_wallets(wallet.ledger) as wallets:
@@ -61,6 +68,8 @@ def _store(command: PaymentCommand, order: Order) -> Plan:
         if (repeated := repeated_payment(wallets, order)) is not None:  # another command was faster
             return _resume(command, order, repeated)
         payment, records = channel_records(wallets, authority, order, b"")
+        if order.again and order.key is None:
+            wallet.swaps.store_awaited(invoice_of(order), is_awaited=True)
         wallet.ledger.append(records)
         command.note_stored(payment.id, was_paid=False)
         Reporter(wallet.ledger).report_channels()
@@ -74,6 +83,7 @@ def _resume(command: PaymentCommand, order: Order, earlier: Earlier) -> Plan:
     was_paid = state.has_paid(payment)
     command.note_stored(payment.id, was_paid=was_paid)
     if was_paid and not is_keyed:
+        wallet.swaps.store_awaited(invoice_of(order), is_awaited=False)
         raise other_way(earlier)
     if not (was_paid or state.is_final(payment)):
         wallet.progress(PaymentResumed(payment.short_id, "", is_keyed))

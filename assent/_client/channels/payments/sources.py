@@ -15,6 +15,7 @@ from functools import partial
 from assent._client.channels.payments.choosing import Via, channel_wallets, first_able
 from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
 from assent._client.channels.payments.orders import with_invoice
+from assent._client.held_programs import is_held
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payment_state.sources import SourceBill, paying_source, source_name
@@ -69,6 +70,8 @@ def sourced_order(
     synced_earlier(wallet, bill)
     if (repeated := repeated_order(wallet, bill)) is not None:
         return repeated
+    if not (bill.is_key_random or (bill.again and bill.key is None)):
+        _check_remembers(wallet)
     hosts = channel_wallets(wallet, is_named=is_named, is_needed=bool(source.offer) or via is Via.CHANNEL)
     invoice = _fetch(command, source, bill, list(hosts.values()))
     fetched = with_fetched(bill, source, invoice)
@@ -76,6 +79,18 @@ def sourced_order(
         return repeated
     wallet.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
     return fetched
+
+
+def _check_remembers(wallet: SyncedWallet) -> None:
+    """Raise Refused after a recovery: neither the chain nor the members know which sources were paid."""
+    if is_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
+        error = Refused(
+            "this client was recovered or replaces another, and cannot tell whether this was paid before; if it was "
+            "not, give --again and no key, or first run `assent service resume`",
+            code="programs-held",
+        )
+        error.facts = {"outcome": None}
+        raise error
 
 
 def source_bill(
@@ -118,7 +133,8 @@ def _followed_invoice(ledger: Ledger, earlier: Earlier) -> Invoice | None:
         return None
     is_late = earlier.match is Match.PAYEES and earlier.state.stage(payment) is InvoiceStage.PAID
     if payment.channel is not None:
-        return None if is_late else read_invoice(payment.channel.order.invoice)
+        invoice = read_invoice(payment.channel.order.invoice)
+        return invoice if not is_late or ledger.swaps.is_awaited(invoice) else None
     for stored in ledger.swaps.at(payment.record.outputs[0].script):
         invoice = stored.swap.invoice
         can_go_on = earlier.match is Match.KEY or earlier.stands or invoice.expires_s > time.time()
@@ -161,7 +177,8 @@ def _fetch(command: PaymentCommand, source: Source, bill: Order, hosts: list[Wal
         from assent._client.lightning.lnurl_fetching import fetch_invoice
 
         wallet.progress(InvoiceAsked(source.name))
-        return fetch_invoice(source.lnurl, msat or None, network, wallet.socks)
+        is_reviewed = command.confirm is not None or bill.is_key_random
+        return fetch_invoice(source.lnurl, (msat or None) if is_reviewed else msat, network, wallet.socks)
     from assent._client.channels.news_line import news_line
     from assent._client.channels.offer_replies import fetch_reply
 
@@ -194,6 +211,9 @@ def preferred_offer(command: PaymentCommand, order: Order, source: Source, *, is
     hosts = channel_wallets(wallet, is_named=is_named)
     if source.offer is None or order.links or order.again or order.fee.rate_kvb or not hosts:
         return None
+    is_shared = wallet.ledger.party and wallet.ledger.party.need_roster().has_had_several_clients
+    if is_shared or wallet.ledger.client_wallets().has_forgotten:
+        return None  # only the address shows what another client has paid
     reason: object = "an earlier payment of this offer has failed (--via channel tries again)"
     if not _has_failed(wallet, half):
         try:

@@ -1,0 +1,102 @@
+"""A channel member without a client pays a source once, and trusts neither the invoice nor the receipt."""
+
+# ruff: noqa: F811
+
+from types import SimpleNamespace
+
+import pytest
+from handset.sources import settle
+from money.test_one_bill_one_payment import FEE, made, purse, refusal, times_paid  # noqa: F401
+from money.test_paying_sources import AMOUNT, MSAT, PAID, link_of, payee, server, shop  # noqa: F401
+from msgspec.structs import replace
+from worlds.offers import Issuer
+
+from assent._client.relayed.connection import RelayError, ServiceConnection
+from assent.events import ignore
+from assent.phone.reports import failed
+from assent.phone.wallet_service import PhoneWalletService
+from cluster.errors import ClusterError
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, SourceQuoted
+from cluster.protocol.requests.phone_requests import PhoneRequest
+from cluster.protocol.requests.wallet_payloads import Standing
+
+
+@pytest.fixture
+def partner(purse, monkeypatch):
+    """Runs `assent pay` as node0, with the real wallet service. `lies` has a function for each kind of answer."""
+
+    cluster, lies = purse.cluster, {}
+    service = PhoneWalletService(ignore, purse.datadir, purse.keys, cluster.roster)
+
+    def connect(datadir, name):
+        wallet = cluster.wallet if name == "channels" else cluster.savings
+        return ServiceConnection(SimpleNamespace(datadir=datadir), wallet, cluster.roster)
+
+    def call(connection, wish, proof=None):
+        request = decode(encode(PhoneRequest(connection.wallet.wallet_id, bytes(16), wish)), PhoneRequest)
+        try:
+            answer = service._handle(cluster.seats["node0"].identity.public, request)
+        except ClusterError as error:
+            answer = failed(error)
+        if isinstance(answer, Standing):
+            settle(purse)
+        return bytes(32), lies.get(type(answer), lambda it: it)(decode(encode(answer), type(answer)))
+
+    def pay(*words, fails=0):
+        with monkeypatch.context() as patch:
+            patch.setattr("assent.cli.pay.is_relayed", bool)
+            return purse("pay", *words, fails=fails)
+
+    monkeypatch.setattr(ServiceConnection, "open", connect)
+    monkeypatch.setattr(ServiceConnection, "call", call)
+    monkeypatch.setattr("assent.cli.money.relayed.owner_signer", lambda *_: None)
+    pay.lies = lies
+    return pay
+
+
+def test_a_source_is_paid_once_from_either_device(purse, partner, payee):
+    text, asked = payee
+    assert partner(text, AMOUNT, "--dry-run")["amount_msat"] == MSAT
+    first, again = (partner(text, AMOUNT, "--key", "tea") for _ in range(2))
+    assert (first["outcome"], again["outcome"]) == ("paid", "already_paid")
+    assert purse("pay", text, AMOUNT, "--key", "tea")["preimage"] == first["preimage"]
+    for more in ((), ("--again",)):
+        assert refusal(partner(text, AMOUNT, *more, fails=11)) == PAID
+    assert refusal(partner(text, "9sat", "--key", "tea", fails=2)) == ("key-reused", None)
+    assert refusal(partner(text, fails=2)) == ("invalid-amount", None)
+    assert partner(text, AMOUNT, "--key", "cake")["outcome"] == "paid"
+    assert (len(asked), times_paid(purse)) == (3, (0, 2))
+
+
+def test_a_lost_answer_is_pending_and_its_repeat_follows_the_payment(purse, partner, server):
+    def lost(_):
+        raise RelayError("no answer", code="service-busy")
+
+    partner.lies[ChannelPaymentShown] = lost
+    assert partner(server.address, AMOUNT, fails=7)["outcome"] == "pending"
+    assert partner(server.address, AMOUNT)["preimage"]
+    assert times_paid(purse) == (0, 1)
+
+
+def test_a_failure_is_reported(purse, partner, shop):
+    offer = shop.offer(MSAT)
+    shop.network.issuers.remove(shop.issuer)
+    assert partner(offer, fails=7)["outcome"] == "not_paid"
+
+
+def test_another_invoice_or_receipt_is_not_believed(purse, partner, shop):
+    offer, thief = shop.offer(), Issuer("thief")
+    for invoice in (thief.invoice(thief.offer(), MSAT), shop.issuer.invoice(offer, MSAT + 1)):
+        partner.lies[SourceQuoted] = lambda it, text=invoice: SourceQuoted(replace(it.found, invoice=text))
+        assert partner(offer, AMOUNT, fails=8)["error"]["code"] == "draft-mismatch"
+    partner.lies.clear()
+    partner.lies[Standing] = lambda it: replace(
+        it, payment=replace(it.payment, invoice=replace(it.payment.invoice, preimage="11" * 32))
+    )
+    assert refusal(partner(offer, AMOUNT, fails=7)) == ("malformed-reply", "pending")
+
+
+def test_a_links_address_is_not_paid_after_its_offer(purse, partner, shop):
+    purse("pay", offer := shop.offer(), AMOUNT)
+    assert refusal(partner(link_of(offer), *FEE, fails=11)) == PAID
