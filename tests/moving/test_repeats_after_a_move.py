@@ -1,8 +1,13 @@
 """A payment of a moved wallet is not made again by its successor."""
 
+import time
+
 import pytest
 from worlds.btcd import MINER
 from worlds.http_api import ApiClient, new_token
+from worlds.lnurl_server import lnurl_server
+from worlds.provider import Provider
+from worlds.swaps import invoice, preimage
 
 import assent
 from assent._client.rescue.remains import other_wallets
@@ -11,6 +16,7 @@ from assent.cli.known_wallet import named_wallet
 from assent.events import ignore
 from assent.http.server import serving_http
 from assent.phone.instructions import DeviceInstructions
+from chain.source import ChainTx
 from cluster.errors import AlreadyPaid
 from cluster.process.party import unseal_seed
 from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee, PaymentShown
@@ -134,3 +140,31 @@ def test_a_damaged_database_of_another_wallet_stops_only_what_must_search_it(sol
         assert refused["outcome"] is None and file.name in refused["error"]["text"]
     file.unlink()
     assert solo(*PAY, "--key", "rent")["payment"]["id"] == rent
+
+
+def test_a_lightning_address_that_the_old_wallet_paid_is_not_asked_again(solo):
+    solo.earn(60_000)
+    solo.approving = {"home", "spare"}
+    with (
+        lnurl_server(lambda _: invoice(int(time.time()), label="tea", expiry=86_400)) as server,
+        Provider(lambda: solo.bitcoin.follow().height) as provider,
+    ):
+        words = (
+            "pay",
+            server.address,
+            "50000sat",
+            "--provider",
+            provider.url,
+            "--fee",
+            "2sat/vB",
+            "--wait",
+            "20s",
+        )
+        paid = solo(*words, "--key", "tea", fails=5)["payment"]["id"]
+        [lockup] = solo.bitcoin.pool.values()
+        solo.bitcoin.confirm()
+        solo.bitcoin.confirm(ChainTx.read(provider.claim(lockup, lambda _: preimage("tea"))))
+        assert solo(*MOVE)["done"]
+        for more, exit_code in (((), 0), ((), 11), (("--key", "tea"), 0)):
+            assert solo(*words, *more, fails=exit_code)["payment"]["id"] == paid
+    assert len(server.invoices) == 1
