@@ -30,6 +30,9 @@ MAX_FETCHES = 64
 WAYS, RETRY_MS = 3, 3_000
 """How many ways are tried to each path, and how long after one the next. A late reply still counts."""
 
+PACE_MS, BURST = 600, 6
+"""The rate of requests to one offer. LDK's replies take 32 KiB: lnd relays seven at once, then two a second."""
+
 _REMEMBERED_OFFERS = 256
 _Try = tuple[BlindedPath, Way]
 
@@ -64,6 +67,7 @@ class InvoiceFetcher:
         self._awaited: dict[bytes, tuple[_Fetch, bytes, _Try]] = {}
         """By the path key with which a reply will arrive: its fetch, its path id, and where the request went."""
         self._answered: dict[bytes, _Try] = {}
+        self._paced_until_ms: dict[bytes, int] = {}
 
     def ask(self, request: bytes, message: Message) -> None:
         """Begin to fetch, unless this is a repeat. Raise Refusal if the client has too many open requests."""
@@ -86,6 +90,8 @@ class InvoiceFetcher:
         fetch, path_id, tried = awaited
         if (records := onion.read_message(key, message, path_id)) is None:
             return
+        if len(message.packet) < onion.LARGE_ROOM_BYTES:
+            self._paced_until_ms.pop(fetch.offer_id, None)
         self._answered = dict([*self._answered.items(), (fetch.offer_id, tried)][-_REMEMBERED_OFFERS:])
         reason = "the payee's reply has no invoice that Assent can pay; ask the payee for a BOLT 11 invoice"
         if onion.INVOICE_ERROR in records:
@@ -95,8 +101,8 @@ class InvoiceFetcher:
 
     def run(self) -> list[int]:
         """Take at most one step, so that payments get their turns. Return the times at which further ones are due."""
-        fetch = min(self.fetches.values(), key=lambda each: each.due_ms, default=None)
-        if fetch is not None and fetch.due_ms <= self._context.now_ms:
+        fetch = min(self.fetches.values(), key=self._due_ms, default=None)
+        if fetch is not None and self._due_ms(fetch) <= self._context.now_ms:
             try:
                 self._step(fetch)
             except Refusal as refusal:
@@ -105,7 +111,11 @@ class InvoiceFetcher:
             except ValueError:
                 reason = "the offer is invalid, or too long for an onion message; ask the payee for another"
                 self._end(fetch, Refusal(PayTrouble.BAD_REQUEST, reason))
-        return [each.due_ms for each in self.fetches.values()]
+        return [self._due_ms(each) for each in self.fetches.values()]
+
+    def _due_ms(self, fetch: _Fetch) -> int:
+        free_ms = self._paced_until_ms.get(fetch.offer_id, 0) - (BURST - 1) * PACE_MS
+        return min(max(fetch.due_ms, free_ms), fetch.end_ms)
 
     def _step(self, fetch: _Fetch) -> None:
         now_ms = self._context.now_ms
@@ -118,11 +128,16 @@ class InvoiceFetcher:
         for tried in islice(fetch.tries, 1):
             is_sent = tried is not None and self._send(fetch, *tried)
             fetch.due_ms = min(now_ms + is_sent * RETRY_MS, fetch.end_ms)
+            paced = self._paced_until_ms = {
+                id_: ms for id_, ms in self._paced_until_ms.items() if ms > now_ms
+            }
+            paced[fetch.offer_id] = paced.get(fetch.offer_id, now_ms) + is_sent * PACE_MS
 
     def _tries(self, fetch: _Fetch) -> Iterator[_Try | None]:
-        """Yield the way that answered last, and then the ways to each path in turn. None is a search in vain."""
+        """Yield the way that answered last, and then the ways to each path in turn. None sends nothing."""
         offer, graph, tried = offer_asked(fetch.request), self._context.graph, list[_Try]()
         fetch.offer_id = offer.offer_id
+        yield None  # its pace is known only now
         if last := self._answered.get(offer.offer_id):
             yield last
         peers, key = self._peers(), self._context.key

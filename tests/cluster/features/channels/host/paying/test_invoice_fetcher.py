@@ -197,6 +197,26 @@ def test_open_requests_are_bounded_and_hold_up_no_payment(world):
     world.run(ms=FETCH_MS + 1_000)
 
 
+def test_large_replies_stay_within_the_rate_that_lnd_relays(world):
+    shop, times_ms = far_shop(world)[0], []
+    shop.reply = lambda request: times_ms.append(world.now.monotonic_ms) or [{onion.INVOICE: bytes(1_300)}]
+    for _ in range(30):
+        begin(world, shop)
+    assert fetch(world, Shop(world)).offer_id and len(times_ms) < 10
+    world.run(ms=FETCH_MS)
+    assert len(times_ms) == 30
+    for count, at_ms in enumerate(times_ms, 1):
+        assert count * 32_900 <= 256 * 1024 + 512 // 8 * (at_ms - times_ms[0])
+
+
+def test_small_replies_are_not_paced(world):
+    shop = Shop(world, name="brief")
+    for _ in range(30):
+        begin(world, shop)
+    world.run(ms=RETRY_MS)
+    assert len(shop.requests) == 30
+
+
 def test_a_host_that_has_just_started_waits_for_its_peer(world):
     world.restart(HOST)
     assert fetch(world, Shop(world)).offer_id
