@@ -59,9 +59,17 @@ class LdkNetwork:
         """Give a cluster that has a book a channel with the hub, and return that once the shop can be paid."""
         self.hub.fund(2 * CHANNEL_SATS)
         channel = world.accept_from(self.hub, CHANNEL_SATS, CHANNEL_SATS // 2)
+        self.await_gossip(world)
+        return channel
+
+    def await_gossip(self, world: ChannelCluster) -> None:
         self.catch_up()
         world.until("gossip has come", lambda: world.pay(self.shop.invoice(1), "--dry-run").code == 0, 1)
-        return channel
+
+    def rest(self) -> None:
+        """Wait until no HTLC is left."""
+        nodes = self.hub, self.shop
+        until("no HTLC is left", lambda: not any(c["pending_htlcs"] for n in nodes for c in n.channels()))
 
     def catch_up(self) -> None:
         for node in (self.hub, self.shop, *self.payees):
@@ -69,9 +77,8 @@ class LdkNetwork:
 
     def others_msat(self) -> int:
         """Wait until no HTLC is left, and return the sum of both lnd nodes' balances and LDK's receipts."""
-        nodes = self.hub, self.shop
-        until("no HTLC is left", lambda: not any(c["pending_htlcs"] for n in nodes for c in n.channels()))
-        hub, shop = (node("GET", "/v1/balance/channels") for node in nodes)
+        self.rest()
+        hub, shop = (node("GET", "/v1/balance/channels") for node in (self.hub, self.shop))
         claimed_msat = sum(sum(node.received().values()) for node in self.payees)
         return int(hub["local_balance"]["msat"]) + int(shop["local_balance"]["msat"]) + claimed_msat
 
