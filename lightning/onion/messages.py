@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 from curve import SecretScalar
@@ -26,18 +25,6 @@ def joined(way: Sequence[bytes], path: BlindedPath, key: SecretScalar) -> Blinde
     relays[-1][1][NEXT_KEY] = path.key
     start, _ = blind(relays, key)
     return start._replace(hops=start.hops + path.hops)
-
-
-def beyond(node: NodeKey, path: BlindedPath, peers: Collection[bytes]) -> BlindedPath:
-    """Return a path without its first hop, if that is ours and leads to a peer. A peer may take us for a relay."""
-    if path.first == node.node_id and path.hops[1:]:
-        with suppress(WireError):
-            records = (place := Unblinded(node, path.key)).read(path.hops[0][1])
-            if records.get(NEXT_NODE) in peers:
-                return BlindedPath(
-                    records[NEXT_NODE], Reader(place.next_path_key(records)).point(), path.hops[1:]
-                )
-    return path
 
 
 def path_along(way: Sequence[bytes], path_id: bytes, key: SecretScalar) -> tuple[BlindedPath, bytes]:

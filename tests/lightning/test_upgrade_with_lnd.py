@@ -8,14 +8,18 @@ from typing import Any
 import pytest
 from worlds.btcd import FAUCET
 from worlds.channel_cluster import DEPTH, WALLET, ChannelCluster, channel_cluster
+from worlds.http_api import ApiClient, new_token
 from worlds.lnd import Lnd, confirm
+from worlds.ports import free_port
 from worlds.releases import mixed, needs_release, release
 
+from assent._client.service_config import service_file
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from cluster.errors import Waiting
 from cluster.features.channels.host.records import HostRecords
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
+from cluster.process.party import unseal_seed
 from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
 
@@ -186,3 +190,29 @@ def test_a_channel_of_release_11_comes_through_release_13(opened_by):
     for name in ("home", COORDINATOR, "office", "cloud", CLIENT):
         upgrade.step(name)
     upgrade.close_by_force()
+
+
+@pytest.mark.parametrize("number", [release(13), release(12)])
+def test_a_running_service_pays_after_an_older_host_has_restarted(opened_by, number):
+    upgrade = opened_by(number)
+    world, cluster, lnd, port = upgrade.world, upgrade.world.cluster, upgrade.lnd, free_port()
+    cluster.upgrade(CLIENT)
+    datadir = DataDir(cluster.datadir(CLIENT), NETWORK)
+    service_file(datadir).touch(0o600)
+    service_file(datadir).write_text(f"http: {{listen: {port}}}\n")
+    keys = unseal_seed(datadir, f"the passphrase of {CLIENT}".encode()).keys(NETWORK)
+    api = ApiClient(port, new_token(datadir, keys), WALLET)
+    cluster.run(CLIENT, "service", "run", "--background", passphrase=True).need()
+
+    def pay(key):
+        bill = lnd.invoice(SENT_SATS)
+        assert api.post("invoice-payments", {"key": key, "invoice": bill}).status == 201
+        world.until("it is paid", lambda: world.called_by(lnd) and lnd.lookup(bill)["state"] == "SETTLED")
+
+    try:
+        pay("before")
+        cluster.stop(COORDINATOR, kill=True)
+        cluster.start(COORDINATOR)
+        pay("after")
+    finally:
+        cluster.run(CLIENT, "stop").need()

@@ -18,9 +18,10 @@ from cluster.protocol.messages.codec import Message
 from curve import SecretScalar
 from lightning.invoice_requests import error_text, offer_asked
 from lightning.onion import messages as onion
+from lightning.routing.blinded import entered
 from lightning.routing.message_ways import Way, ways_to
 from lightning.values import Refusal
-from lightning.wire.features import ONION_MESSAGES, offers
+from lightning.wire.features import relays_messages
 from lightning.wire.messages import OnionMessage
 from taproot.blinded_paths import BlindedPath
 
@@ -32,6 +33,12 @@ WAYS, RETRY_MS = 3, 3_000
 
 PACE_MS, BURST = 600, 6
 """The rate of requests to one offer. LDK's replies take 32 KiB: lnd relays seven at once, then two a second."""
+
+_REPLY_MS = 5_000
+"""The least time that a payee gets to answer."""
+
+_LARGE = b"large"
+"""Large requests to all offers also share one pace, or they would fill a channel's connection."""
 
 _REMEMBERED_OFFERS = 256
 _Try = tuple[BlindedPath, Way]
@@ -54,6 +61,8 @@ class _Fetch:
     due_ms: int
     end_ms: int
     offer_id: bytes = b""
+    unsent: _Try | None = None
+    """A try that needs a large packet, and waits for its turn."""
     tries: Iterator[_Try | None] = field(init=False)
     path_keys: list[bytes] = field(default_factory=list)
 
@@ -114,24 +123,23 @@ class InvoiceFetcher:
         return [self._due_ms(each) for each in self.fetches.values()]
 
     def _due_ms(self, fetch: _Fetch) -> int:
-        free_ms = self._paced_until_ms.get(fetch.offer_id, 0) - (BURST - 1) * PACE_MS
+        free_ms = max(self._free_ms(fetch.offer_id), self._free_ms(_LARGE) if fetch.unsent else 0)
         return min(max(fetch.due_ms, free_ms), fetch.end_ms)
+
+    def _free_ms(self, pace: bytes) -> int:
+        return self._paced_until_ms.get(pace, 0) - (BURST - 1) * PACE_MS
 
     def _step(self, fetch: _Fetch) -> None:
         now_ms = self._context.now_ms
+        if not fetch.path_keys and now_ms >= fetch.end_ms - _REPLY_MS:
+            raise Refusal(PayTrouble.BUSY, "too many requests for invoices wait; pay fewer at once")
         if now_ms >= fetch.end_ms:
-            reason = (
-                f"the payee did not answer within {FETCH_MS // 1000} s, and may be offline; try again later"
-            )
-            raise Refusal(FetchTrouble.NO_ANSWER, reason)
-        fetch.due_ms = fetch.end_ms
-        for tried in islice(fetch.tries, 1):
+            reason = f"the payee did not answer within {FETCH_MS // 1000} s, and may be offline"
+            raise Refusal(FetchTrouble.NO_ANSWER, f"{reason}; try again later")
+        fetch.due_ms, unsent, fetch.unsent = fetch.end_ms, fetch.unsent, None
+        for tried in [unsent] if unsent else islice(fetch.tries, 1):
             is_sent = tried is not None and self._send(fetch, *tried)
-            fetch.due_ms = min(now_ms + is_sent * RETRY_MS, fetch.end_ms)
-            paced = self._paced_until_ms = {
-                id_: ms for id_, ms in self._paced_until_ms.items() if ms > now_ms
-            }
-            paced[fetch.offer_id] = paced.get(fetch.offer_id, now_ms) + is_sent * PACE_MS
+            fetch.due_ms = now_ms + is_sent * RETRY_MS
 
     def _tries(self, fetch: _Fetch) -> Iterator[_Try | None]:
         """Yield the way that answered last, and then the ways to each path in turn. None sends nothing."""
@@ -141,27 +149,35 @@ class InvoiceFetcher:
         if last := self._answered.get(offer.offer_id):
             yield last
         peers, key = self._peers(), self._context.key
-        paths = [onion.beyond(key, path, peers) for path in offer.paths if key]
-        paths = paths or [onion.path_along([offer.issuer_id], b"", self._key())[0]]
-        searches = [(it, ways_to(graph, peers, first)) for it in paths if (first := graph.node_at(it.first))]
+        paths = offer.paths or [onion.path_along([offer.issuer_id], b"", self._key())[0]]
+        starts = [entered(path, graph, key, self._wallet.peer_at) for path in paths if key]
+        searches = [
+            (it, ways_to(graph, peers, it.first)) for it, ours in starts if not ours or it.first in peers
+        ]
         for path, ways in searches * WAYS:
             tried += [(path, way)] if (way := next(ways, ())) else []
             yield (path, way) if way else None
-        yield from (tried * WAYS)[
-            len(tried) : WAYS
-        ]  # a relay that limits its rate may have dropped the message
+        yield from (tried * WAYS)[len(tried) : WAYS]  # a busy relay may have dropped it
         if not fetch.path_keys:
             raise self._no_way()
 
     def _send(self, fetch: _Fetch, path: BlindedPath, way: Way) -> bool:
         connection = self._wallet.peers.connection(way[0])
-        if connection is None or not offers(connection.features, ONION_MESSAGES):
+        if connection is None or not relays_messages(connection.features):
             return False
         # A payee searches no way for its reply, and can reach the first node of its own path.
         path_id = self._context.turn.random()
         back, path_key = onion.path_along([*reversed(way), self._context.node_id], path_id, self._key())
         content = {onion.REPLY_PATH: back.to_bytes(), onion.REQUEST: fetch.request}
-        connection.send(onion.write_message(onion.joined(way, path, self._key()), content, self._key()))
+        message = onion.write_message(onion.joined(way, path, self._key()), content, self._key())
+        is_large, now_ms = len(message.packet) > onion.LARGE_ROOM_BYTES, self._context.now_ms
+        if is_large and self._free_ms(_LARGE) > now_ms:
+            fetch.unsent = path, way
+            return False
+        connection.send(message)
+        paced = self._paced_until_ms = {id_: ms for id_, ms in self._paced_until_ms.items() if ms > now_ms}
+        for pace in [fetch.offer_id] + [_LARGE] * is_large:
+            paced[pace] = paced.get(pace, now_ms) + PACE_MS
         self._awaited[path_key] = fetch, path_id, (path, way)
         fetch.path_keys.append(path_key)
         return True
@@ -177,7 +193,7 @@ class InvoiceFetcher:
     def _no_way(self) -> Refusal:
         graph = self._context.graph
         if not self._peers():
-            reason = "no connected peer of a channel relays onion messages (feature bit 39); see `assent channel list`"
+            reason = "no connected peer of a channel relays onion messages (bit 39 or 67); see `assent channel list`"
             return Refusal(FetchTrouble.NO_PEER, reason)
         if graph.loading or graph.awaits_nodes:
             reason = (
@@ -189,7 +205,7 @@ class InvoiceFetcher:
 
     def _peers(self) -> list[bytes]:
         connections = map(self._wallet.peers.connection, sorted(partners_in([self._wallet.records.state])))
-        return [each.peer for each in connections if each and offers(each.features, ONION_MESSAGES)]
+        return [each.peer for each in connections if each and relays_messages(each.features)]
 
     def _key(self) -> SecretScalar:
         return SecretScalar.from_bytes_reduced(self._context.turn.random())

@@ -34,6 +34,8 @@ def blinded_obstacle(wallet: WalletParts) -> Refusal | None:
 def send_news(wallet: WalletParts, to: Message | bytes, news: News) -> bool:
     """Answer a message, or send news unasked to the client with this identity. Return False if it is too large."""
     revision = wallet.context.versions.revision(to if isinstance(to, bytes) else to.header.sender)
+    if news.offer_reply:  # its client may not have greeted since the host restarted
+        revision = TAIL_REVISION
     turn, body = wallet.context.turn, ChannelPayload(encode_for(news, revision))
     with suppress(ValueError):
         if isinstance(to, bytes):

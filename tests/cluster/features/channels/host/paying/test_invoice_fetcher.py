@@ -20,6 +20,7 @@ from lightning.invoice_requests import read_reply
 from lightning.onion import messages as onion
 from lightning.values import encode
 from lightning.wire.messages import OnionMessage
+from lightning.wire.session import MAX_UNSENT_BYTES
 
 pytestmark = pytest.mark.slow
 
@@ -138,6 +139,8 @@ def test_a_peer_without_the_feature_gets_no_message(world, monkeypatch):
     connection = world.hosted().parts.peers.connection(world.first)
     monkeypatch.setattr(connection, "features", connection.features - {39})
     assert fetch(world, Shop(world)) == FetchTrouble.NO_PEER and not sent(world)
+    connection.features |= {67}
+    assert fetch(world, Shop(world)).offer_id
 
 
 @pytest.mark.parametrize(
@@ -209,6 +212,27 @@ def test_large_replies_stay_within_the_rate_that_lnd_relays(world):
         assert count * 32_900 <= 256 * 1024 + 512 // 8 * (at_ms - times_ms[0])
 
 
+def test_a_request_that_never_had_its_turn_does_not_blame_the_payee(world):
+    shop = Shop(world, name="popular")
+    shop.reply = lambda request: [{onion.INVOICE: bytes(1_300)}]
+    for _ in range(MAX_FETCHES - 1):
+        begin(world, shop)
+    assert fetch(world, shop) == PayTrouble.BUSY
+
+
+def test_long_offers_cannot_fill_the_connection_to_a_peer(world):
+    shop, _, _ = far_shop(world)
+    shop.reply = lambda request: []
+    for _ in range(40):
+        shop.paths = [shop.path(shop.edges[0].source)] * 8
+        begin(world, shop)
+    world.run(ms=RETRY_MS)
+    size = sum(len(message.packet) for message in sent(world))
+    assert fetch(world, Shop(world)).offer_id
+    world.run(ms=FETCH_MS)
+    assert size < MAX_UNSENT_BYTES // 2
+
+
 def test_small_replies_are_not_paced(world):
     shop = Shop(world, name="brief")
     for _ in range(30):
@@ -219,4 +243,9 @@ def test_small_replies_are_not_paced(world):
 
 def test_a_host_that_has_just_started_waits_for_its_peer(world):
     world.restart(HOST)
+    assert fetch(world, Shop(world)).offer_id
+
+
+def test_a_client_that_has_not_greeted_since_a_restart_gets_its_invoice(world, monkeypatch):
+    monkeypatch.setattr(type(world.hosted().parts.context.versions), "revision", lambda self, who: 0)
     assert fetch(world, Shop(world)).offer_id
