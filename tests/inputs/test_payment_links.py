@@ -35,6 +35,8 @@ def line(number):
 def read(*arguments, names=None, **options):
     names = names or {}
     labels = SimpleNamespace(
+        of=lambda kind: {},
+        is_own=lambda address: False,
         get=lambda kind, ref: names.get(ref, ""),
         addresses_named=lambda name: [address for address in names if names[address] == name],
     )

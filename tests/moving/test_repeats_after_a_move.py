@@ -158,7 +158,7 @@ def test_a_lightning_address_that_the_old_wallet_paid_is_not_asked_again(solo):
             "--fee",
             "2sat/vB",
             "--wait",
-            "20s",
+            "0s",
         )
         paid = solo(*words, "--key", "tea", fails=5)["payment"]["id"]
         [lockup] = solo.bitcoin.pool.values()

@@ -107,7 +107,7 @@ def test_a_reply_of_another_kind_is_refused_before_its_callback(net):
 def test_bad_replies_give_one_short_line(net):
     terms = net.server.terms
     changes = [{"maxSendable": value} for value in (1, None, "inf", "nan", 10**999, [])]
-    changes += [{"callback": url} for url in (None, "ftp://a.example", "https://[", f"http://{DOMAIN}:443/")]
+    changes += [{"callback": url} for url in (None, "ftp://a.example", "//[", f"http://{DOMAIN}:443/")]
     for body in (b"<html>", b"[" * 99_999, b"\xff", [], {}, *(terms | change for change in changes)):
         net.server.replies["/Pay"], net.dialled = (200, {}, body), []
         assert failure(net) and net.dialled == [PUBLIC]
