@@ -29,6 +29,7 @@ PARTS = (
     "swaps",
     "routes",
     "channels",
+    "offers",
     "channel_growth",
     "dealing",
     "channel_history",
