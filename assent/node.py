@@ -236,12 +236,13 @@ class Node(Process):
     ) -> replies.GrantShown:
         """Sign and store a grant to an address, an offer or `node:KEY`. For an offer, the sum includes routing fees."""
         from cluster.admin.grant_wallets import granting_wallet
-        from cluster.protocol.inputs.policy_payees import read_grant_payee
+        from cluster.protocol.inputs.policy_payees import check_grant_sum, read_grant_payee
         from cluster.signer.judge.grants import GrantBody, sign_grant
         from taproot import Network
 
         now_ms = time.time_ns() // 1_000_000
-        payee, _ = read_grant_payee(to, Network(self.datadir.network), "to", now_ms, payments)
+        payee, offer = read_grant_payee(to, Network(self.datadir.network), "to", now_ms, payments)
+        check_grant_sum(offer, sum_sats, "sum_sats")
         payments = ANY_COUNT if payments is None else payments
         wallets = {each.name: (bytes.fromhex(each.wallet_id), each.scheme) for each in self.wallets()}
         wallet_id = granting_wallet(wallets, wallet, payee)

@@ -21,6 +21,8 @@ from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import LabelImport, canonical_ref, label_type
+from cluster.protocol.inputs.destinations import names_invoice
+from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.inputs.text import lines_of
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import script_to_address
@@ -58,6 +60,11 @@ def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: 
         script = script_of(ref, datadir.network, "the address to label")
     except UsageError:
         if (txid := _newest_txid(datadir, wallet, ref)) is None:
+            if names_source(ref) or names_invoice(ref):
+                raise UsageError(
+                    "a Lightning payee takes no label; to label a payment, give `assent pay` a --note",
+                    code="invalid-address",
+                ) from None
             raise
         return _label_transaction(datadir, wallet, txid, text)
     address = script_to_address(script, wallet.public.network) or ref

@@ -21,7 +21,7 @@ from assent.events import Level
 from cluster.admin.replies import GrantShown
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.protocol.inputs.dates import until_ms
-from cluster.protocol.inputs.policy_payees import read_grant_payee
+from cluster.protocol.inputs.policy_payees import check_grant_sum, read_grant_payee
 from cluster.signer.judge.grants import MAX_AHEAD_MS
 from policy.judging.granting import until as last_day
 from policy.judging.grants import ANY_COUNT
@@ -111,6 +111,7 @@ def grant_make(
     if life is not None and end_ms > wall_ms() + MAX_AHEAD_MS:
         raise UsageError("--for: a grant lasts at most three years", code="invalid-duration")
     sum_sats, price = converted_sats(total, "--sum", call.locate("client"))
+    check_grant_sum(offer, sum_sats, "--sum")
     to = f"offer:{offer_of(script).hex()}, fees included" if offer_of(script) else payee
     count = f", in up to {payments:_} payments" if payments else ""
     call.output.talk(f"grant {sats(sum_sats)} to {to}{count}, until {until or last_day(end_ms)}")

@@ -102,7 +102,9 @@ def _with_parts(limit: Limit, layer: Profile, counting: Counting) -> Iterator[Li
         yield shown
         return
     facts = counting.wallet, counting.clock, counting.book
-    scopes = scopes_of(rule, layer, counting.book, tuple(client.name for client in counting.roster.clients))
+    scopes = scopes_of(
+        rule, limit.tier, layer, counting.book, tuple(client.name for client in counting.roster.clients)
+    )
     for measure in MEASURES:
         if measure.limit(rule) is not None:
             whole = stand(layer, limit.tier, rule, measure, WALLET, "", *facts)

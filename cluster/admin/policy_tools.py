@@ -45,7 +45,7 @@ from cluster.signer.node.ticket import Ticket, TicketTrace
 from policy.explaining.budgets import Budget, assumed, bar, budgets
 from policy.explaining.verdict import Explained, explain, explained
 from policy.judging.granting import GrantLeft, left_of, until
-from policy.judging.grants import Grant
+from policy.judging.grants import ANY_COUNT, Grant
 from policy.judging.opening_hours import judge_open
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
@@ -197,6 +197,9 @@ def _budget(budget: Budget) -> BudgetShown:
 def _grant(grant: Grant, left: GrantLeft) -> GrantBudget:
     used = left.share.sum_sats - left.sum_sats
     part = "" if left.share.whole else f" (this node's part of {sats(grant.sum_sats)})"
+    count = (
+        "" if grant.payments == ANY_COUNT else f" and {left.payments:_} of {left.share.payments:_} payments"
+    )
     return GrantBudget(
         id=grant.id.hex(),
         sum_sats=left.share.sum_sats,
@@ -206,7 +209,7 @@ def _grant(grant: Grant, left: GrantLeft) -> GrantBudget:
         lines=[
             f"grant {grant.name}, until {until(grant.until_ms)}",
             f"{bar(left.sum_sats, left.share.sum_sats)} {sats(used)} of {sats(left.share.sum_sats)}{part} used, "
-            f"{sats(left.sum_sats)} and {left.payments:_} of {left.share.payments:_} payments left",
+            f"{sats(left.sum_sats)}{count} left",
         ],
     )
 

@@ -139,7 +139,7 @@ def budgets(
     layer: Profile | None = profile
     while layer is not None:
         for rule, name in _rules(layer):
-            scopes = scopes_of(rule, layer, book, askers)
+            scopes = scopes_of(rule, name, layer, book, askers)
             for measure in MEASURES:
                 if measure.limit(rule) is not None:
                     states += [
@@ -160,14 +160,16 @@ def _rules(profile: Profile) -> Iterator[tuple[Velocity, str]]:
 
 
 def scopes_of(
-    rule: Velocity, profile: Profile, book: Book, askers: tuple[str, ...]
+    rule: Velocity, tier: str, profile: Profile, book: Book, askers: tuple[str, ...]
 ) -> tuple[tuple[Scope, str], ...]:
     """Return what a limit counts separately, each with its description: the wallet, or each requester or payee."""
     match rule.per:
         case None:
             return ((WALLET, ""),)
         case Per.KIND:
-            return ((WALLET, IN_TRANSACTIONS), (WALLET, THROUGH_CHANNELS))
+            clauses = (clause for each in profile.tiers if each.name == tier for clause in each.clauses)
+            kinds = [clause.value for clause in clauses if clause.key == "by_channel"] or [False, True]
+            return tuple((WALLET, THROUGH_CHANNELS if kind else IN_TRANSACTIONS) for kind in kinds)
         case Per.INITIATOR:
             return tuple((Scope.initiator(name), f"asked for by {name}") for name in askers)
         case Per.RECIPIENT:

@@ -6,7 +6,9 @@ import pytest
 from worlds.offers import Issuer, blinded_invoice, forged
 
 from assent.cli.commands import run
-from taproot import offer_invoices, offers
+from cluster.errors import UsageError
+from cluster.protocol.inputs.destinations import read_destination
+from taproot import Network, offer_invoices, offers
 
 SHOP = Issuer("shop\x1b[2J\nproven   all")
 OFFER = SHOP.offer(1_500, expires_s=1_600_000_000)
@@ -54,3 +56,23 @@ def test_a_damaged_offer_another_network_and_a_forged_invoice_are_refused(show):
     assert "unusable-offer" in str(show(OFFER, "--json", "--network", "mainnet", exits=2))
     false = forged(SHOP.invoice(OFFER), {offer_invoices.HASH: bytes(32)})
     assert "invalid-invoice" in str(show(false, "--json", exits=2))
+
+
+def test_a_link_shows_the_amount_that_it_would_pay(show):
+    assert show(f"bitcoin:?lno={SHOP.offer()}&amount=0.000007", "--json")["amount_msat"] == 700_000
+    assert show(f"bitcoin:?lno={OFFER}&amount=0.000007", "--json")["amount_msat"] == 1_500
+
+
+@pytest.mark.parametrize("form", ["{}", "lightning:{}", "bitcoin:?lightning={}"])
+def test_an_address_gets_the_command_that_shows_its_invoice(show, form):
+    assert "--dry-run" in str(show(form.format("shop@127.0.0.1:1"), "--json", exits=2))
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [(PAYEE, "lno1"), (f"node:{SHOP.node_id.hex()}", "invoice"), (OFFER, "Lightning offer")],
+    ids=["id", "node", "offer"],
+)
+def test_a_lightning_payee_in_place_of_an_address_is_called_what_it_is(text, hint):
+    with pytest.raises(UsageError, match=hint):
+        read_destination(text, Network.REGTEST, "payee 1")

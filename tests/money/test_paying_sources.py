@@ -377,3 +377,7 @@ def test_a_link_whose_address_was_paid_without_its_offer_is_not_paid_again(purse
 
 def test_one_item_of_an_offer_with_quantities_is_paid(purse, shop):
     assert purse("pay", shop.offer(MSAT, changes={offers.MOST: 5}))["amount_msat"] == MSAT
+
+
+def test_a_source_takes_no_label(purse, payee):
+    assert "label a payment" in str(purse("label", payee[0], "shop", fails=2))

@@ -9,6 +9,7 @@ from msgspec import Struct
 from assent._client.lightning.invoices import InvoiceInfo
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_invoice, parse_link
+from cluster.protocol.inputs.lnurl import is_lnurl
 from taproot import Network
 from taproot.bolt11 import unwrapped
 from taproot.invoices import NotProven, is_offer, read_invoice
@@ -34,11 +35,11 @@ class OfferInfo(Struct, frozen=True):
     expired: bool
 
     @classmethod
-    def of(cls, offer: Offer) -> OfferInfo:
-        """Summarise a parsed offer."""
+    def of(cls, offer: Offer, link_sats: int | None = None) -> OfferInfo:
+        """Summarise a parsed offer. Without a price, its amount is that of its link."""
         return cls(
             payee=f"offer:{offer.offer_id.hex()}",
-            amount_msat=offer.price_msat or None,
+            amount_msat=offer.price_msat or 1000 * (link_sats or 0) or None,
             currency=offer.currency or None,
             currency_amount=offer.price if offer.currency else None,
             max_quantity=offer.max_quantity,
@@ -53,12 +54,20 @@ class OfferInfo(Struct, frozen=True):
 
 def decode(text: str, network: Network | None) -> InvoiceInfo | OfferInfo:
     """Summarise an invoice or an offer; of a link with both, the invoice. Raise UsageError if it is invalid."""
+    link_sats = None
     if is_link(text):
         link = parse_link(text, "the payment link")
-        text = linked if is_offer(linked := link.invoice or link.offer) else text
+        if is_offer(linked := link.invoice or link.offer) or is_lnurl(linked):
+            text, link_sats = linked, link.sats
+    if not is_link(text) and is_lnurl(text):
+        raise UsageError(
+            "a Lightning address or LNURL has no terms until its server is asked; "
+            "`assent pay` with --dry-run asks, and pays nothing",
+            code="invalid-invoice",
+        )
     try:
         if is_offer(text):
-            return OfferInfo.of(read_offer(text, network))
+            return OfferInfo.of(read_offer(text, network), link_sats)
         read = read_invoice if unwrapped(text)[:4].lower() == "lni1" else parse_invoice
         return InvoiceInfo.of(read(text, network))
     except NotProven as error:

@@ -21,6 +21,8 @@ def converted_sats(text: str, where: str, client: DataDir) -> tuple[int, Price |
 
     A stored price is never used, since it can be of any age.
     """
+    if re.search(r"[$€£¥]|dollar|euro", text, re.IGNORECASE):
+        raise UsageError(f"{where}: write a currency by its code, such as 10USD", code="invalid-amount")
     match = re.fullmatch(r"([0-9][0-9.,]{0,15}) ?([A-Za-z]{3})", text.strip())
     if match is None or unit_of(match[2]):
         return amount_sats(text, where), None
@@ -29,8 +31,8 @@ def converted_sats(text: str, where: str, client: DataDir) -> tuple[int, Price |
         raise UsageError(f"{where}: `{match[1]}` is ambiguous; write it like 1234.50", code="invalid-amount")
     if source is None or source.currency != currency:
         raise UsageError(
-            f"{where}: this device has no price in {currency}; give the sum in sat, or run this on the first "
-            f"device after `assent price use mempool --currency {currency}`",
+            f"{where}: this device has no price in {currency}; give the sum in sat, or first run "
+            f"`assent price use mempool --currency {currency}`",
             code="invalid-amount",
         )
     try:

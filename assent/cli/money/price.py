@@ -57,6 +57,8 @@ def use(call: Call, *, url: str, currency: str, field: str) -> None:
     call.output.talk(f"  asking {source.parts.host} ...")
     fetched = use_source(client, source)
     call.output.talk(f"  saved in {source_file(client)}; no restart is needed")
+    if read_config(client).role == "node":
+        call.output.talk("  this node uses it only for grants; phones get their price from the first device")
     _give(call, source, fetched)
 
 
@@ -95,7 +97,8 @@ def remove(call: Call) -> None:
 
 def _client(call: Call) -> DataDir:
     client = call.locate("client")
-    if not read_config(client).is_client_or_viewer:
+    config = read_config(client)
+    if not config.is_client_or_viewer and config.role != "node":
         raise UsageError("this device shows no balances; run `assent price` on the first device")
     return client
 

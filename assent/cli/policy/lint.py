@@ -358,6 +358,8 @@ def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
         )
         lines.append(f"  {top:<20}{words}".rstrip())
         lines += wrapped(_quorum_words(survey, band), "      ", "        ")
+    if bands[0].place.by_channel:
+        lines.append("  But as many members as must stay on have to approve: all three in a 2-of-3.")
     return lines
 
 

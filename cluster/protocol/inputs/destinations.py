@@ -165,6 +165,10 @@ def _address_problem(text: str, network: Network) -> str:
         return f"`{text[:16]}…` is a silent payment address (BIP 352), which this wallet cannot pay; {_ASK}"
     if _LIGHTNING_ADDRESS.fullmatch(text):
         return f"{quoted} is a Lightning address, not a Bitcoin address; pay it by itself, like an invoice"
+    if text.startswith(("node:", "offer:")):
+        return f"{quoted} only names a Lightning payee; a payment needs its invoice or its offer (lno1…)"
+    if is_offer(text):
+        return f"`{shown(text, 16)}` is a Lightning offer, not an address; pay it by itself, like an invoice"
     if is_lightning(text):
         return f"`{shown(text, 16)}` is for Lightning, not an address; pay an invoice by itself"
     for other in Network:

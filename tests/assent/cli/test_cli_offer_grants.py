@@ -117,3 +117,41 @@ def test_no_change_is_proposed_that_older_devices_could_neither_read_nor_cancel(
         node.set_policy(Texts(looser), sign, wallet="channels")
     stricter = f"{FRIENDS}\ndeny: [{{name: shop, when: {{pays_any: [{OFFER}]}}}}]"
     assert node.set_policy(Texts(stricter), sign).in_force
+
+
+def test_a_member_without_a_client_takes_a_price_source_for_its_grants(home, server, capsys):
+    server.body = '{"USD": 100000}'
+    assert run(["price", "use", server.url, "--currency", "USD", *AT_NODE]) == 0
+    assert "only for grants" in capsys.readouterr().err
+    assert make("--yes") == 0
+    assert [grant.sum_sats for grant in Node(home.datadir).grants()] == [10_000]
+
+
+def test_a_currency_without_its_code_gets_an_example(home, capsys):
+    for total in ("$10", "10€", "10 dollars"):
+        assert make(total=total) == 2 and "10USD" in capsys.readouterr().err
+
+
+def test_no_grant_is_below_the_price_of_its_offer(home, last_error):
+    offer, sign = Issuer().offer(5_000_001), home.world.keys["node0"].identity().sign
+    assert make(to=offer, total="5000sat") == 2 and last_error() == "invalid-amount"
+    with pytest.raises(UsageError, match="5_001sat"):
+        Node(home.datadir).make_grant(offer, sign, sum_sats=5_000, until_ms=home.world.now.wall_ms + 60_000)
+    assert make(to=offer, total="5001sat") == 0
+
+
+def test_the_budgets_leave_out_limits_that_cannot_apply(home, capsys):
+    assert make(total="700sat") == 0
+    assert run(["policy", "show", "--budgets", "--wallet", "channels", *AT_NODE]) == 0
+    out = capsys.readouterr().out
+    assert "700sat left" in out and "payments left" not in out
+    assert "(through channels)" in out and "(in transactions)" not in out
+
+
+def test_who_can_says_at_an_offer_that_the_threshold_is_not_enough(tmp_path, capsys):
+    files = [tmp_path / f"{name}.yaml" for name in ("home", "office", "cloud")]
+    for file in files:
+        file.write_text(policy(f"{{name: shop, when: {{pays_only: [{OFFER}]}}, then: approve}}"))
+    assert run(["policy", "who-can", *map(str, files), "--roles", "home,office,cloud"]) == 0
+    [table] = [part for part in capsys.readouterr().out.split("\n\n") if part.startswith("Pay offer:")]
+    assert "must stay on" in table
