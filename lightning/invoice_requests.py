@@ -20,7 +20,7 @@ def amount_for(offer: Offer, msat: int | None) -> int:
     """Return the msat to request, given the user's amount if any. Raise NotProven if the offer rules it out."""
     due_msat = offer.price_msat or msat
     if due_msat is None:
-        price = f"has its price in {offer.currency}" if offer.currency else "names no price"
+        price = f"costs {offer.foreign_price}" if offer.currency else "names no price"
         raise NotProven("offer-amount", f"the offer {price}; give the amount to pay")
     if msat not in {None, due_msat}:
         raise NotProven("offer-amount", f"the offer costs {due_msat:,} msat, not {msat:,}; give no amount")

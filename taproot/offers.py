@@ -28,6 +28,13 @@ CHAIN_HASHES = {
     Network.REGTEST: bytes.fromhex("06226e46111a0b59caaf126043eb5bbf28c34f3a5e332a1fc7b2b73cf188910f"),
 }
 
+_DECIMALS = {
+    "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XAG XAU XDR XOF XPF": 0,
+    "BHD IQD JOD KWD LYD OMR TND": 3,
+    "CLF UYW": 4,
+}
+"""The currencies of ISO 4217 that do not have two decimals."""
+
 
 class Offer(Struct, frozen=True):
     """An offer. Nobody signs it, so `words` and `issuer` are only claims. `offer_id` is the hash of its records.
@@ -59,6 +66,12 @@ class Offer(Struct, frozen=True):
     def price_msat(self) -> int:
         """The price of one item, or 0 if there is none in bitcoin."""
         return 0 if self.currency else self.price
+
+    @property
+    def foreign_price(self) -> str:
+        """The price of one item as in `5.00 USD`, or "" unless it is in another currency."""
+        decimals = next((count for codes, count in _DECIMALS.items() if self.currency in codes), 2)
+        return self.currency and f"{self.price / 10**decimals:,.{decimals}f} {self.currency}"
 
     @property
     def signers(self) -> list[bytes]:

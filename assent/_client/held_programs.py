@@ -8,7 +8,7 @@ from __future__ import annotations
 from cluster.devices.client_wallets import NO_REQUEST, ClientWallets
 from cluster.errors import Refused
 
-__all__ = ["RESUME_ADVICE", "check_not_held", "is_held"]
+__all__ = ["RESUME_ADVICE", "check_not_held", "forgotten_source", "is_held"]
 
 RESUME_ADVICE = "Programs get no address and cannot pay until you have run `assent service resume` here."
 
@@ -29,3 +29,14 @@ def check_not_held(wallets: ClientWallets, wallet_id: bytes) -> None:
             f"owner must run `assent service resume --wallet {wallets.of_wallet(wallet_id).charter.name}`",
             code="programs-held",
         )
+
+
+def forgotten_source() -> Refused:
+    """Return a held client's error for a source of invoices: neither the chain nor the members know if it is paid."""
+    error = Refused(
+        "the client was recovered or replaces another, and cannot tell whether this was paid before; if it was "
+        "not, give --again and no key, or first run `assent service resume` on the client",
+        code="programs-held",
+    )
+    error.facts = {"outcome": None}
+    return error

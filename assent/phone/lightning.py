@@ -20,6 +20,7 @@ from assent._client.channels.payments.choosing import Via, channel_wallets, payi
 from assent._client.channels.payments.intake import CHANNEL_INTAKE, invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.receivable import theft_warning
+from assent._client.held_programs import is_held
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -152,12 +153,13 @@ class DeviceLightning:
         with self._opened(name) as (client, wallet):
             self._check_any(*channel_wallets(wallet, is_named=False, is_needed=True))
             order = fetched_order(PaymentCommand(wallet, lambda: client), wish)
+            held = is_held(client.book, wallet.ledger.wallet_id)
         if isinstance(order, payloads.EqualPayment):
             return order
         text = invoice_of(order).text
         quoted = self._quote(name, order, (wish, text))
         return payloads.FetchedInvoice(
-            quoted.holder, quoted.token, quoted.fee_msat, quoted.max_fee_msat, text
+            quoted.holder, quoted.token, quoted.fee_msat, quoted.max_fee_msat, text, held
         )
 
     def _check_any(self, *holders: str) -> None:
@@ -188,7 +190,9 @@ class DeviceLightning:
         if isinstance(wish, payloads.PaySource):
             key = wish.asked.key or key
             if stored := wallet.ledger.index.with_key(key):
-                return self._payment_shown(payment_with_id(wallet, stored), wish)
+                info = payment_with_id(wallet, stored)
+                if info.channel is not None and info.channel.invoice == wish.invoice:
+                    return self._payment_shown(info, wish)
         try:
             order = Order(
                 PaymentKind.INVOICE,
@@ -270,7 +274,7 @@ class DeviceLightning:
 
 def _can_show(info: PaymentInfo, wish: payloads.AboutPayments) -> bool:
     """Return True if the device can read the payment's invoice. One that it cannot would spoil the whole answer."""
-    if info.channel is None or len(info.channel.invoice) > payloads.MAX_SHOWN_CHARS:
+    if info.channel is None:
         return False
     return READS_BLINDED.get(wish) or not read_invoice(info.channel.invoice).is_blinded
 

@@ -12,10 +12,9 @@ from assent._client.payments.following import synced_earlier
 from assent._client.payments.order import Order
 from assent._client.payments.plan import StalePlan
 from assent._client.state import SyncedWallet
-from cluster.errors import UsageError
 from cluster.protocol.inputs.sources import read_source
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.invoice_payloads import MAX_SHOWN_CHARS, EqualPayment, PaySource, QuoteSource
+from cluster.protocol.requests.invoice_payloads import EqualPayment, PaySource, QuoteSource
 from taproot.invoices import read_invoice
 
 __all__ = ["confirmed_order", "fetched_order"]
@@ -30,12 +29,7 @@ def fetched_order(command: PaymentCommand, wish: QuoteSource) -> Order | EqualPa
     bill = source_bill(terms, source, wish.amount_msat)
     if (equal := _equal_payment(command.wallet, bill, wish.after)) is not None:
         return equal
-    order = sourced_order(command, bill, source, wish.amount_msat, is_named=False, via=Via.CHANNEL)
-    if order.invoice is not None and len(order.invoice.text) > MAX_SHOWN_CHARS:
-        raise UsageError(
-            "the payee's invoice is too long for this app; pay it in a terminal", code="relay-too-large"
-        )
-    return order
+    return sourced_order(command, bill, source, wish.amount_msat, is_named=False, via=Via.CHANNEL)
 
 
 def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Order:
@@ -58,5 +52,6 @@ def _equal_payment(wallet: SyncedWallet, bill: Order, after: str | None) -> Equa
     record, may_repeat = earlier.payment.record, synced_earlier(wallet, replace(bill, again=True)) is None
     if may_repeat and record.id.hex() == after:
         return None
-    sats, is_by_channel = record.outputs[0].sats, earlier.payment.channel is not None
-    return EqualPayment(earlier.wallet, record.id.hex(), sats, record.at_ms, is_by_channel, may_repeat)
+    sats, channel = record.outputs[0].sats, earlier.payment.channel
+    invoice = "" if channel is None else channel.order.invoice
+    return EqualPayment(earlier.wallet, record.id.hex(), sats, record.at_ms, invoice, may_repeat)

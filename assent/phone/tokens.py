@@ -31,8 +31,8 @@ class Tokens(Generic[T]):
         """Keep `value` under a new token, and return that. If `token` is given, it must be random and new."""
         issued, token = self._of(wallet, device), token or os.urandom(16)
         issued[token] = time.time() + LIFE_S, value
-        while len(issued) > MAX_TOKENS:
-            del issued[next(iter(issued))]
+        for old in list(issued)[:-MAX_TOKENS]:  # two threads may serve one device
+            issued.pop(old, None)
         return token
 
     def find(self, wallet: SyncedWallet, device: str, token: bytes) -> T:

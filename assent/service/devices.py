@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
+from threading import Lock
 
 from assent._client.members.boards import barred_parties
 from assent.events import Progress
 from assent.phone.channels import abilities_shown
-from assent.phone.lightning import answer_dashboard
+from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
@@ -18,15 +21,22 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
+from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.invoice_payloads import QuoteSource
+from cluster.protocol.requests.phone_requests import Wish, read_phone_request
+from cluster.protocol.requests.wallet_payloads import DraftTransfer
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
 
 
 class DeviceRequests:
-    """Answers requests one at a time in a thread of its own, since an answer may need a sync with the chain."""
+    """Answers requests one at a time in a thread of its own, since an answer may need a sync with the chain.
+
+    Each device has another thread for its requests that wait for a payee. Those store no payment.
+    """
 
     def __init__(
         self, progress: Progress, datadir: DataDir, keys: Keys, roster: Callable[[], Roster | None]
@@ -34,7 +44,8 @@ class DeviceRequests:
         """`roster()` is the client's newest roster, or None if that has not been read yet."""
         self._roster = roster
         self._progress, self._datadir, self._keys = progress, datadir, keys
-        self._thread = TaskThread("devices")
+        self._threads = defaultdict[bytes, TaskThread](partial(TaskThread, "devices"))
+        self._opening = Lock()
         self._service: PhoneWalletService | None = None
         self._waiting: dict[Deferred, Future[bytes]] = {}
 
@@ -58,12 +69,13 @@ class DeviceRequests:
             return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys)))
         if request.get("do") == "invoices":
             wallet, wish = str(request.get("wallet")), str(request.get("wish"))
-            return self._queue(lambda: answer_dashboard(self._datadir, self._keys, wallet, wish))
+            task = partial(answer_dashboard, self._datadir, self._keys, wallet, wish)
+            return self._queue(task, self._fetcher(request))
         try:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
-        return self._queue(lambda: self._opened_service().answer(message))
+        return self._queue(lambda: self._opened_service().answer(message), self._fetcher(request))
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -78,9 +90,20 @@ class DeviceRequests:
                 reply.answer({"answer": future.result().hex()})
             del self._waiting[reply]
 
-    def _queue(self, task: Callable[[], bytes]) -> Deferred:
+    def _fetcher(self, request: Request) -> bytes:
+        """Return the device whose request asks a payee for an invoice, or b"" for any other request."""
+        with suppress(ValueError, ClusterError):  # the answer says what is wrong
+            if request.get("do") == "invoices":
+                question = decode(bytes.fromhex(str(request.get("wish"))), InvoiceQuestion)
+                return b"dashboard" if _asks_payee(question.wish) else b""
+            if (roster := self._roster()) is not None:
+                sender, signed = read_phone_request(bytes.fromhex(str(request["errand"])), roster)
+                return sender if _asks_payee(signed.wish) else b""
+        return b""
+
+    def _queue(self, task: Callable[[], bytes], fetcher: bytes = b"") -> Deferred:
         reply = Deferred()
-        self._waiting[reply] = self._thread.submit(lambda: self._answer(task))
+        self._waiting[reply] = self._threads[fetcher].submit(lambda: self._answer(task))
         return reply
 
     def _answer(self, task: Callable[[], bytes]) -> bytes:
@@ -95,17 +118,23 @@ class DeviceRequests:
 
     def _opened_service(self) -> PhoneWalletService:
         """Create the service at the first request, because the client may have had no roster at the start."""
-        if self._service is None:
-            with opened(self._datadir, "client") as party:
-                roster = party.need_roster()
-            payers = _payers(self._datadir)
-            barred = partial(barred_parties, self._datadir)
-            self._service = PhoneWalletService(
-                self._progress, self._datadir, self._keys, roster, payers, barred
-            )
-        elif (newest := self._roster()) is not None and newest.epoch >= self._service.roster.epoch:
-            self._service.roster = newest
-        return self._service
+        with self._opening:
+            if self._service is None:
+                with opened(self._datadir, "client") as party:
+                    roster = party.need_roster()
+                payers, barred = _payers(self._datadir), partial(barred_parties, self._datadir)
+                self._service = PhoneWalletService(
+                    self._progress, self._datadir, self._keys, roster, payers, barred
+                )
+            elif (newest := self._roster()) is not None and newest.epoch >= self._service.roster.epoch:
+                self._service.roster = newest
+            return self._service
+
+
+def _asks_payee(wish: Wish) -> bool:
+    if isinstance(wish, DraftTransfer):
+        return len(wish.payees) == 1 and names_source(wish.payees[0].to)
+    return isinstance(wish, QuoteSource)
 
 
 def _payers(client: DataDir) -> Collection[str] | None:

@@ -1,16 +1,23 @@
 """A rescue works whatever was paid or cancelled just before it, and says what it leaves behind."""
 
+import time
 from pathlib import Path
 
 import pytest
 from worlds.btcd import MINER
+from worlds.counter import Counter
 from worlds.homely import PASS
+from worlds.lnurl_server import lnurl_server
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
+from worlds.provider import Provider
 from worlds.spends import RESCUE
+from worlds.swaps import invoice
 
 from assent._client.payment_state.refused_coins import Objection
 from chain.source import ChainTx, NotTaken
+from cluster.errors import ClusterError
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.signer.node.owner_commands import Freeze, Thaw
 from taproot import Network, script_to_address
 
@@ -304,3 +311,19 @@ def test_a_repeat_gives_only_advice_that_holds(pocket):
     assert "rebroadcast failed" not in pocket.said
     text = ask(pocket, rate=5, fails=2)["error"]["text"]
     assert "--fee-rate RATE" in text and "--fee RATE" not in text
+
+
+def test_a_devices_reviewed_payment_to_a_lightning_address_neither_delays_nor_follows_a_rescue(pocket):
+    pocket.earn(COIN)
+    counter, now_s = Counter(pocket), int(time.time())
+    with (
+        lnurl_server(lambda _: invoice(now_s, label="tea", expiry=86_400)) as server,
+        Provider(lambda: pocket.node.follow().height) as provider,
+    ):
+        pocket("swap", "offer", invoice(now_s, expiry=86_400), "--provider", provider.url)
+        drafted = counter(DraftTransfer((Payee(server.address, 50_000),), rate_kvb=2_000))
+        freeze(pocket)
+        rescue(pocket)
+        with pytest.raises(ClusterError) as refused:
+            counter(ConfirmDraft(drafted.token))
+    assert (refused.value.code, len(sweeps(pocket)), len(pocket.node.pool)) == ("insufficient-funds", 1, 1)

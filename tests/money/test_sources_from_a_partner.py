@@ -2,12 +2,13 @@
 
 # ruff: noqa: F811
 
+import time
 from types import SimpleNamespace
 
 import pytest
 from handset.sources import settle
-from money.test_one_bill_one_payment import FEE, made, purse, refusal, times_paid  # noqa: F401
-from money.test_paying_sources import AMOUNT, MSAT, PAID, link_of, payee, server, shop  # noqa: F401
+from money.test_one_bill_one_payment import ADDRESS, FEE, made, purse, refusal, times_paid  # noqa: F401
+from money.test_paying_sources import AMOUNT, MSAT, PAID, link_of, payee, recover, server, shop  # noqa: F401
 from msgspec.structs import replace
 from worlds.offers import Issuer
 
@@ -61,18 +62,59 @@ def test_a_source_is_paid_once_from_either_device(purse, partner, payee):
     first, again = (partner(text, AMOUNT, "--key", "tea") for _ in range(2))
     assert (first["outcome"], again["outcome"]) == ("paid", "already_paid")
     assert purse("pay", text, AMOUNT, "--key", "tea")["preimage"] == first["preimage"]
-    for more in ((), ("--again",)):
-        assert refusal(partner(text, AMOUNT, *more, fails=11)) == PAID
+    assert refusal(partner(text, AMOUNT, fails=11)) == PAID
     assert refusal(partner(text, "9sat", "--key", "tea", fails=2)) == ("key-reused", None)
     assert refusal(partner(text, fails=2)) == ("invalid-amount", None)
     assert partner(text, AMOUNT, "--key", "cake")["outcome"] == "paid"
     assert (len(asked), times_paid(purse)) == (3, (0, 2))
 
 
-def test_a_lost_answer_is_pending_and_its_repeat_follows_the_payment(purse, partner, server):
-    def lost(_):
-        raise RelayError("no answer", code="service-busy")
+def lost(_):
+    raise RelayError("no answer", code="service-busy")
 
+
+def test_again_pays_anew_unless_it_repeats_a_command_that_missed_its_receipt(purse, partner, payee):
+    words = payee[0], AMOUNT, "--again"
+    assert [partner(*words)["outcome"] for _ in range(2)] == ["paid", "paid"]
+    partner.lies[ChannelPaymentShown] = lost
+    partner(*words, fails=7)
+    partner.lies.clear()
+    settle(purse)
+    assert (refusal(partner(*words, fails=11)), times_paid(purse)) == (PAID, (0, 3))
+    assert partner(*words)["outcome"] == "paid"
+
+
+def test_a_recovered_first_device_pays_only_with_again(purse, partner, server):
+    recover(purse)
+    for more in ((), ("--key", "tea"), ("--key", "tea", "--again"), ("--via", "swap")):
+        assert refusal(partner(server.address, AMOUNT, *more, fails=4)) == ("programs-held", None)
+    assert refusal(partner(*ADDRESS, "--key", "tea", fails=4)) == ("programs-held", None)
+    assert partner(server.address, AMOUNT, "--again")["outcome"] == "paid"
+
+
+def test_a_key_that_is_taken_during_the_review_follows_no_other_bill(purse, partner, server):
+    partner.lies[SourceQuoted] = lambda it: purse.queue({"tea": purse.cluster.peer_invoice(MSAT)[0]}) and it
+    assert refusal(partner(server.address, AMOUNT, "--key", "tea", fails=2)) == ("key-reused", None)
+
+
+def test_an_old_invoice_is_not_shown_as_new(purse, partner, shop):
+    offer = shop.offer(MSAT)
+    for age_s, exit_code, word in ((1_800, 0, "30 minutes old"), (10**6, 2, "expired")):
+        old = shop.issuer.invoice(offer, now_s=int(time.time()) - age_s)
+        partner.lies[SourceQuoted] = lambda it, text=old: SourceQuoted(replace(it.found, invoice=text))
+        partner(offer, "--dry-run", fails=exit_code)
+        assert word in purse.said + purse.out
+
+
+def test_no_swap_starts_beside_a_payment_through_a_channel(purse, partner, server):
+    partner.lies[ChannelPaymentShown] = lost
+    partner(server.address, AMOUNT, fails=7)
+    assert partner(server.address, AMOUNT, "--via", "swap", *FEE, fails=2)["outcome"] == "pending"
+    settle(purse)
+    assert times_paid(purse) == (0, 1)
+
+
+def test_a_lost_answer_is_pending_and_its_repeat_follows_the_payment(purse, partner, server):
     partner.lies[ChannelPaymentShown] = lost
     assert partner(server.address, AMOUNT, fails=7)["outcome"] == "pending"
     assert partner(server.address, AMOUNT)["preimage"]

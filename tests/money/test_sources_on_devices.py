@@ -3,22 +3,35 @@
 # ruff: noqa: F811
 
 import dataclasses
+import threading
 import time
 
 import pytest
 from handset.sources import Handset, dashboard_of, settle
 from money.test_one_bill_one_payment import SATS, made, purse, times_paid  # noqa: F401
-from money.test_paying_sources import MSAT, link_of, payee, server, shop  # noqa: F401
+from money.test_paying_sources import MSAT, link_of, payee, recover, server, shop  # noqa: F401
 from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.offers import Issuer, forged, key_of
 from worlds.pairings import raises_code
 
+from assent.events import ignore
+from assent.phone.lightning import InvoiceQuestion
 from assent.phone.tokens import Tokens
+from assent.service.devices import DeviceRequests
 from cluster.errors import PeerError, UsageError
 from cluster.features.phone.device.typed import Typed
-from cluster.protocol.requests.invoice_payloads import GetChannelPayment, GetLightning, SourceQuoted
-from taproot import Network
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.requests.invoice_payloads import (
+    GetChannelPayment,
+    GetLightning,
+    QuoteSource,
+    SourceQuoted,
+)
+from cluster.protocol.requests.phone_requests import PhoneRequest, write_phone_request
+from cluster.protocol.requests.wallet_payloads import DraftCancel, DraftTransfer, Payee
+from cluster.signer.node.owner_commands import Freeze, Thaw
+from taproot import Network, offers
 from taproot import offer_invoices as lni
 
 AMOUNT = f"{SATS} sat"
@@ -149,11 +162,65 @@ def test_a_saved_name_with_an_at_sign_is_no_lightning_address(purse, monkeypatch
     assert page("read-payee", wallet="vault", to="ann@work.example")["is_source"]
 
 
-def test_an_invoice_that_no_answer_can_hold_is_refused_and_spoils_no_list(purse, phone, shop):
-    shop.terms = {"changes": {201: bytes(5_500)}}
-    assert quote(phone, shop.offer())["code"] == "relay-too-large"
-    purse("pay", shop.offer(), f"{SATS}sat")
-    assert listed(phone) == []
+def test_a_long_invoice_is_paid_and_listed(purse, opens, shop):
+    page, shop.terms = opens(), {"changes": {201: bytes(9_000)}}
+    pay(page, quote(page, shop.offer()))
+    settle(purse)
+    [shown] = listed(page)
+    assert shown["preimage"] and len(shown["invoice"]) > 15_000
+
+
+@pytest.mark.parametrize("price", ["5.00 USD", "500 JPY", "0.500 KWD"])
+def test_a_price_in_another_currency_is_shown(phone, shop, price):
+    offer = shop.offer(500, changes={offers.CURRENCY: price[-3:].encode()})
+    error = quote(phone, offer, "")
+    assert price in error["error"] and error["problem"] == "payee"
+    assert quote(phone, offer)["price"] == price
+
+
+def test_a_recovered_first_device_warns_of_what_it_may_have_paid(purse, opens, shop, monkeypatch):
+    links = (
+        link_of(shop.offer()),
+        f"bitcoin:{MINER}?amount=0.00002&lightning={purse.cluster.peer_invoice(MSAT)[0]}",
+    )
+    for is_recovered in (False, True):
+        for link in links:
+            draft = dashboard_of(purse, monkeypatch)("draft", wallet="vault", to=link, rate="2")
+            assert ("recovered" in str(draft["notices"])) is is_recovered
+        assert quote(opens(), links[0])["is_held"] is is_recovered
+        recover(purse)
+    purse.printed("pay", links[0])
+    assert "cannot tell whether this link" in purse.said + purse.out
+
+
+@pytest.mark.parametrize("way", ["dashboard", "channel", "swap"])
+def test_a_silent_payee_delays_no_cancel_and_no_other_device(purse, server, way):
+    cluster, asked, over = purse.cluster, threading.Event(), threading.Event()
+    devices = DeviceRequests(ignore, purse.datadir, purse.keys, lambda: cluster.roster)
+
+    def signed(wish, node="node0"):
+        request = PhoneRequest(cluster.savings.wallet_id, bytes(16), wish)
+        return {"errand": write_phone_request(request, cluster.seats[node].identity, cluster.roster).hex()}
+
+    def start(request):
+        return devices._waiting[devices.accept(request)]
+
+    server.make_invoice = lambda _: asked.set() or (over.wait() and {})
+    wish = QuoteSource(server.address, MSAT, None)
+    requests = {
+        "dashboard": {"do": "invoices", "wallet": "vault", "wish": encode(InvoiceQuestion(wish)).hex()},
+        "channel": signed(wish),
+        "swap": signed(DraftTransfer((Payee(server.address, SATS),))),
+    }
+    slow = start(requests[way])
+    try:
+        assert asked.wait(60)
+        assert b"unknown-payment" in start(signed(DraftCancel("rent"))).result()
+        assert b"invalid-amount" in start(signed(replace(wish, amount_msat=1), "node1")).result()
+        assert not slow.done()
+    finally:
+        over.set()
+        slow.exception()
 
 
 def test_an_older_phone_gets_only_what_it_can_read(phone, shop, server):
@@ -173,3 +240,15 @@ def test_an_older_first_device_still_lists_its_payments(phone, shop):
     phone.lie = older
     assert (listed(phone), listed(phone), len(phone.sent)) == ([], [], 3)
     assert quote(phone, shop.offer())["code"] == "upgrade-needed"
+
+
+def test_a_freeze_after_the_review_pays_nothing_and_a_thaw_allows_a_new_payment(purse, phone, shop):
+    cluster, offer = purse.cluster, shop.offer()
+    for command, paid in ((Freeze, 0), (Thaw, 1)):
+        quoted = command is Freeze and quote(phone, offer)
+        for name in cluster.node_names:
+            cluster.answer(name, command(cluster.wallet.wallet_id))
+        cluster.run(ms=1_000)
+        pay(phone, quoted or quote(phone, offer))
+        settle(purse)
+        assert times_paid(purse) == (0, paid)

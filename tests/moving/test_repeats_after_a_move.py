@@ -10,15 +10,18 @@ from worlds.provider import Provider
 from worlds.swaps import invoice, preimage
 
 import assent
+from assent._client.payments.command import PaymentCommand
 from assent._client.rescue.remains import other_wallets
 from assent._client.service_config import HttpConfig
 from assent.cli.known_wallet import named_wallet
 from assent.events import ignore
 from assent.http.server import serving_http
 from assent.phone.instructions import DeviceInstructions
+from assent.phone.sources import fetched_order
 from chain.source import ChainTx
 from cluster.errors import AlreadyPaid
 from cluster.process.party import unseal_seed
+from cluster.protocol.requests.invoice_payloads import QuoteSource
 from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee, PaymentShown
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
@@ -167,4 +170,11 @@ def test_a_lightning_address_that_the_old_wallet_paid_is_not_asked_again(solo):
         assert solo(*MOVE)["done"]
         for more, exit_code in (((), 0), ((), 11), (("--key", "tea"), 0)):
             assert solo(*words, *more, fails=exit_code)["payment"]["id"] == paid
+        wish = DraftTransfer((Payee(server.address, 50_000),))
+        with named_wallet(ignore, solo.datadir, "") as successor:
+            with pytest.raises(AlreadyPaid):
+                DeviceInstructions().draft_payment(successor, "spare", wish)
+            for key in (None, "tea"):
+                asked = QuoteSource(server.address, 50_000_000, None, key)
+                assert fetched_order(PaymentCommand(successor, pytest.fail), asked).id == paid
     assert len(server.invoices) == 1

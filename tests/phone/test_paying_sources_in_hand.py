@@ -16,7 +16,7 @@ from handset.invoices import HOSTILE
 from handset.real_worker import CLOCK
 from handset.sources import Handset, dashboard_of, settle
 from money.test_one_bill_one_payment import SATS, made, purse, times_paid  # noqa: F401
-from money.test_paying_sources import MSAT, link_of, server, shop  # noqa: F401
+from money.test_paying_sources import MSAT, link_of, recover, server, shop  # noqa: F401
 from msgspec import to_builtins
 from ui.test_bookkeeping import look
 from worlds.offers import invoice_error
@@ -75,6 +75,7 @@ def test_a_phone_scans_an_offer_and_pays_again_only_on_request(
     phone, offer = at.phone, shop.offer(MSAT)
     scans(phone, offer)
     phone.sees("Pay this offer?")
+    assert "is not new" not in phone.text and "restored" not in phone.text
     looked(phone, "offer-review")
     phone.run(DOUBLE_TAP)
     phone.at("channel-payment")
@@ -131,6 +132,19 @@ def test_a_payees_words_stay_text_and_a_link_falls_back_to_its_address(at, shop,
     phone.press("Continue")
     phone.reads("move your coins")
     assert "the payee refuses" in phone.text
+
+
+def test_the_review_names_a_foreign_price_a_recovery_and_an_old_invoice(at, purse, shop, looked):
+    phone, offer = at.phone, shop.offer(500, changes={offers.CURRENCY: b"USD"})
+    in_turn(recover, purse)
+    enters(phone, offer)
+    phone.reads("costs 5.00 USD")
+    quote = at.worker.acts["quote-invoice"]
+    at.worker.acts["quote-invoice"] = lambda **form: quote(**form) | {"made_ms": 10**12}
+    enters(phone, offer, str(SATS))
+    for text in ("whether you paid this before", "is not new", "costs 5.00 USD"):
+        phone.reads(text)
+    looked(phone, "offer-warnings")
 
 
 def test_approvals_and_grants_say_what_is_proven(handler, looked):

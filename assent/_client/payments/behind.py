@@ -71,4 +71,4 @@ def queued_behind(wallet: SyncedWallet, plan: Plan, order: Order, ahead: list[Pa
     queued = QueuedRecord(payment.at_ms, payment.id, b"", within, batch=False, members=(), instruction=None)
     summary = describe(Payment(payment), wallet.book.wallet.network)
     notice = QueuedBehind(summary, ahead[0].short_id, payment.deadline_ms)
-    return replace(plan, payment=payment, queued=queued, notices=(notice,))
+    return replace(plan, payment=payment, queued=queued, notices=(*plan.notices, notice))

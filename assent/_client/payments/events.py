@@ -24,6 +24,19 @@ class PaymentResumed(Event, frozen=True):
         return f"this payment was already sent as {self.txid}, so going ahead does not pay it again{second}"
 
 
+class LinkForgotten(Event, frozen=True):
+    """A recovered client pays the address of a link that also has an invoice or an offer."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return a warning that the other half may be paid."""
+        return (
+            "the client was recovered or replaced, and cannot tell whether this link was paid over Lightning "
+            "before; ask the payee if you are not sure"
+        )
+
+
 class TermsIgnored(Event, frozen=True):
     """A repeat asks for another fee, other coins or another leaf, but the payment is already signed."""
 

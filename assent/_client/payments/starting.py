@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from msgspec import structs
 
 from assent._client.fees import choose_rate
+from assent._client.held_programs import is_held
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, Payment, life_ms
 from assent._client.payments.all_wallets import all_wallets
@@ -22,7 +23,13 @@ from assent._client.payments.drafting import (
     selector_for,
 )
 from assent._client.payments.errors import already_paid
-from assent._client.payments.events import AttemptSuperseded, FundsLeft, PaymentResumed, TermsIgnored
+from assent._client.payments.events import (
+    AttemptSuperseded,
+    FundsLeft,
+    LinkForgotten,
+    PaymentResumed,
+    TermsIgnored,
+)
 from assent._client.payments.intending import expiry_notices, outdates, verified_intent
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Intending, Order
@@ -107,6 +114,9 @@ class PaymentPlanner:
         payment_id = earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16)
         payment = repeat.new_record(order, payment_id, terms.rate_kvb, terms.deadline_ms)
         plan = Plan(Role.PAY, payment, revision, is_new=True, order=order)
+        ledger, is_link = self.wallet.ledger, order.swapped is None and (order.source or order.links)
+        if is_link and is_held(ledger.client_wallets(), ledger.wallet_id):
+            plan = replace(plan, notices=(LinkForgotten(),))
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
         except ChainError as error:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 
-from assent._client.payments.order import Order
 from assent.node import Node
 from cluster.admin.draft_verbs import WeighDraft
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
@@ -13,7 +12,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import Drafted, PaymentShown
 from taproot import Invoice, Payment, Spend
 
-__all__ = ["check_fetched", "check_lockup", "check_receipt", "check_relayed_bump"]
+__all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
 
 
 def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) -> None:
@@ -27,17 +26,6 @@ def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) ->
         )
     name = subject.wallet.charter.name
     node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, payment.kind == "sweep"))
-
-
-def check_fetched(invoice: Invoice, bill: Order) -> None:
-    """Raise Misbehaviour unless an invoice has a bill's amount and offer. Nothing ties one to a Lightning address."""
-    assert bill.source is not None
-    offer_id = bill.source.id if bill.source.name.startswith("offer:") else b""
-    if invoice.offer_id != offer_id or bill.source.msat not in (0, invoice.amount_msat):
-        raise Misbehaviour(
-            "the first device sent an invoice for another payee or amount than you entered; it may be compromised",
-            code="draft-mismatch",
-        )
 
 
 def check_lockup(spend: Spend, invoice: Invoice | None) -> Invoice:

@@ -16,7 +16,7 @@ from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
-from assent._client.relayed.checks import check_fetched, check_lockup, check_receipt, check_relayed_bump
+from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
@@ -34,6 +34,7 @@ from assent._client.signing.verdict_words import decided, wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
+from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
@@ -87,7 +88,7 @@ class RelayedCommand:
         is_attended: a user confirms the summary, so no other draft may take its place.
         payment: the latest report of the payment that the command is about.
         may_be_stored: the instruction was sent, and the first device has not refused it.
-        source_text: the typed source of invoices, or the link that has one.
+        source: the typed source of invoices, or that of the typed link.
     """
 
     service: ServiceConnection
@@ -97,7 +98,7 @@ class RelayedCommand:
     is_attended: bool = False
     payment: PaymentShown | None = None
     may_be_stored: bool = False
-    source_text: str = ""
+    source: Source | None = None
     _invoice: Invoice | None = None
     _is_new_bill: bool = False
     _was_broadcast: bool = True
@@ -120,10 +121,9 @@ class RelayedCommand:
         wish = GetStanding(self._payment_id(), "pay", _txid(subject))
         return self._follow(wish, order.swapped or self._invoice)
 
-    def follow_in(self, holder: str, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
-        """Wait for a payment of the wallet `holder`: a repeated one, or that of an invoice which was just confirmed."""
+    def follow(self, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
+        """Wait for a repeated payment, or for that of an invoice which was just confirmed."""
         self.may_be_stored, self._was_broadcast = True, confirmed is None
-        self.service = ServiceConnection.open(self.service.node.datadir, holder)
         return self._follow(GetStanding(payment_id, "pay", ""), confirmed)
 
     def confirm(self, wish: Wish, kind: type[Wanted]) -> Wanted:
@@ -186,8 +186,8 @@ class RelayedCommand:
             )
         if order.swapped is not None:
             payees = [Payee(order.swapped.text, order.swapped.amount_sats)]
-        elif order.source is not None:
-            payees = [Payee(self.source_text, order.source.msat // 1000, payees[0].name if payees else "")]
+        elif order.source and self.source:
+            payees = [Payee(self.source.text, order.source.msat // 1000, payees[0].name if payees else "")]
         return DraftTransfer(
             tuple(payees),
             order.note,
@@ -227,9 +227,9 @@ class RelayedCommand:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
             self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
         if subject is not None:
-            if order is not None and order.source_name:
+            if self.source and order and order.source and order.source.name:
                 self._invoice = check_lockup(subject.spend, None)
-                check_fetched(self._invoice, order)
+                self.source.check_fetched(self._invoice, order.source.msat)
             elif order is not None:
                 _check(subject, order)
             elif isinstance(wish, DraftBump):

@@ -93,8 +93,7 @@ def pay_relayed(
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
         order, result = order.paying(asked.payees), None
-        if source := asked.source or next((payee.source for payee in asked.payees), None):
-            command.source_text = source.text
+        command.source = asked.source or next((payee.source for payee in asked.payees), None)
         if asked.source is not None:
             check_options(order, asked)
             # The first device would draft a link's address, and not a swap.

@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from cluster.errors import UsageError
+from cluster.errors import Misbehaviour, UsageError
 from cluster.protocol.inputs.destinations import parse_link, payee_name, read_destination
 from cluster.protocol.inputs.lnurl import Lnurl, is_lnurl, read_lnurl
 from curve import tagged_hash
-from taproot import Network
+from taproot import Invoice, Network
 from taproot.invoices import NotProven, is_offer
 from taproot.offers import Offer, read_offer
 from taproot.uri import PaymentLink, is_link, read_link
@@ -34,6 +34,14 @@ class Source:
     msat: int | None = None
     script: bytes = b""
     text: str = field(default="", repr=False, compare=False)
+
+    def check_fetched(self, invoice: Invoice, msat: int | None) -> None:
+        """Raise Misbehaviour unless the first device's invoice has this offer and amount. None proves an address."""
+        if invoice.offer_id != (self.id if self.offer else b"") or (msat and msat != invoice.amount_msat):
+            raise Misbehaviour(
+                "the first device sent an invoice for another payee or amount than you entered; it may be compromised",
+                code="draft-mismatch",
+            )
 
 
 def names_source(text: str, *, skips_address: bool = False) -> bool:

@@ -22,12 +22,13 @@ from cluster.protocol.requests.wallet_payloads import (
     Sats,
     ShortText,
 )
+from taproot.invoices import MAX_ORDERED_CHARS
 
 MAX_RECENT = 10
 """The most payments, and the most invoices, of one wallet in an overview."""
 
-MAX_SHOWN_CHARS = 8_192
-"""The longest invoice that fits a `LongText`. That of an offer can be longer."""
+PaidInvoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
+"""Only an offer's invoice can exceed a `LongText`, and it goes only to a device that reads blinded ones."""
 
 Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
 
@@ -51,7 +52,7 @@ class PayQuoted(Payload, frozen=True, tag="pay-quoted"):
 
     holder: ShortText
     token: Bytes16
-    invoice: LongText
+    invoice: PaidInvoice
     max_fee_msat: Msat
     note: Note
 
@@ -111,7 +112,7 @@ class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
     """
 
     id: PaymentId
-    invoice: LongText
+    invoice: PaidInvoice
     status: Code
     explanation: ShortText
     note: Note
@@ -133,9 +134,14 @@ class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
 
 
 class FetchedInvoice(InvoiceQuoted, frozen=True, tag="fetched-invoice"):
-    """A source's new invoice, with its quote."""
+    """A source's new invoice, with its quote. `is_held`: the client was recovered, and may have paid this before."""
 
-    invoice: LongText
+    invoice: PaidInvoice
+    is_held: bool
+
+    def confirmed(self, asked: QuoteSource, note: str) -> PaySource:
+        """Return the instruction to pay this invoice."""
+        return PaySource(self.holder, self.token, self.invoice, self.max_fee_msat, note, asked)
 
 
 class EqualPayment(Payload, frozen=True, tag="equal-payment"):
@@ -145,7 +151,7 @@ class EqualPayment(Payload, frozen=True, tag="equal-payment"):
     id: PaymentId
     amount_sats: Sats
     created_ms: Instant
-    is_by_channel: bool
+    invoice: PaidInvoice  # empty unless it went through channels
     may_repeat: bool
 
 

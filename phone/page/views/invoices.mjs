@@ -11,6 +11,8 @@ import { quoteView, typedAmount, unitChoice } from "./send.mjs";
 import { claim, payeeProof } from "./spend.mjs";
 import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
+const NEW_MS = 600_000;
+
 const large = (text) => el("p", { class: `amount ${text.length > 19 ? "longest" : text.length > 14 ? "long" : ""}` }, el("span", {}, text));
 const code = (text) => text && el("code", {}, text);
 const claims = ({ address: name, issuer, words, note }) => [
@@ -46,6 +48,9 @@ export function payInvoice(app, one) {
     back: app.back,
     body: [
       one.after && notice("warn", t("source.second")),
+      one.is_held && !one.after && notice("warn", t("source.forgotten", { first: firstDevice() })),
+      (one.offer_id || one.address) && Date.now() - one.made_ms > NEW_MS && notice("warn", t("source.old", { time: moment(one.made_ms) })),
+      one.price && notice("info", t("offer.price", { price: one.price })),
       card(large(moneyMsat(one.amount_msat)), el("div", { class: "claims" }, claims(one)), address(one.to), payeeProof(one)),
       one.address && notice("warn", t("source.unproven", { first: firstDevice() })),
       card(facts([
@@ -62,7 +67,7 @@ export function payInvoice(app, one) {
 
 // Each invoice of an offer or an address is new, so only the owner can tell a second payment from a repeat.
 export function paidSource(app, { earlier, to, order, wallet, hasAddress }) {
-  const { holder, id, is_by_channel: isByChannel, may_repeat: mayRepeat } = earlier;
+  const { holder, id, may_repeat: mayRepeat } = earlier, isByChannel = Boolean(earlier.invoice);
   const open = () => app.go(isByChannel ? "channel-payment" : "payment", { wallet, holder, id }, { replace: true });
   const again = async () => app.go(...await quoteView(app, order, { hasAddress, after: id }), { replace: true });
   return {

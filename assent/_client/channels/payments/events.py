@@ -8,7 +8,14 @@ from assent._client.payments.wording import msats
 from assent.events import Event, Level
 from cluster.errors import one_line
 
-__all__ = ["AddressChosen", "ChannelPaymentPlanned", "InvoiceAsked", "InvoiceFetched", "SwapOffered"]
+__all__ = [
+    "AddressChosen",
+    "ChannelPaymentPlanned",
+    "InvoiceAsked",
+    "InvoiceFetched",
+    "InvoiceIsOld",
+    "SwapOffered",
+]
 
 
 class ChannelPaymentPlanned(Event, frozen=True):
@@ -38,6 +45,19 @@ class InvoiceAsked(Event, frozen=True):
     def describe(self) -> str:
         """Return who is asked."""
         return f"asking {one_line(self.source)} for an invoice"
+
+
+class InvoiceIsOld(Event, frozen=True):
+    """The invoice that the first device has just fetched has an old date."""
+
+    level: ClassVar[Level] = Level.WARNING
+    minutes: int
+
+    def describe(self) -> str:
+        """Return a warning that its receipt proves no new payment."""
+        return (
+            f"this invoice is {self.minutes:,} minutes old, so its receipt may be that of an earlier payment"
+        )
 
 
 class InvoiceFetched(Event, frozen=True):

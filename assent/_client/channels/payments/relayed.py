@@ -2,18 +2,32 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from copy import copy
+
+from msgspec.structs import replace
+
 from assent._client.channels.payments.choosing import ChannelQuote, Via
-from assent._client.channels.payments.events import ChannelPaymentPlanned, InvoiceFetched
+from assent._client.channels.payments.events import ChannelPaymentPlanned, InvoiceFetched, InvoiceIsOld
+from assent._client.channels.payments.intake import check_not_expired
+from assent._client.held_programs import forgotten_source
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentResult
-from assent._client.relayed.checks import check_fetched
+from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.paying import RelayedCommand, already_started
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, one_line
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.swaps import Swaps
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.requests import invoice_payloads as payloads
+from taproot import Invoice
 from taproot.invoices import NotProven, read_invoice
 
 __all__ = ["pay_by_channels"]
+
+_NEW_MINUTES = 10
 
 
 def pay_by_channels(
@@ -32,39 +46,61 @@ def pay_by_channels(
         if source.lnurl and error.code in ("no-channel-wallet", "not-a-payer"):
             return None
         raise
-    if isinstance(found, payloads.FetchedInvoice):
-        wish = payloads.PaySource(
-            found.holder, found.token, found.invoice, found.max_fee_msat, bill.note, asked
-        )
-        return _pay(command, bill, wish, found.fee_msat, dry_run=dry_run)
-    if not found.is_by_channel and source.lnurl:
-        return None
+    is_again = bill.again and bill.key is None
+    if is_again and isinstance(found, payloads.EqualPayment) and _may_follow(command, found):
+        asked = replace(asked, after=found.id)
+        found = command.service.ask(asked, payloads.SourceQuoted).found
+    if isinstance(found, payloads.EqualPayment):
+        return _repeat(command, found, dry_run=dry_run) if found.invoice or source.offer else None
+    if found.is_held and not is_again:
+        raise forgotten_source()
+    source.check_fetched(invoice := _read(command, found.invoice), asked.amount_msat)
+    check_not_expired(invoice)
+    command.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
+    if (minutes := int(time.time() - invoice.made_s) // 60) >= _NEW_MINUTES:
+        command.progress(InvoiceIsOld(minutes))
+    terms = one_line(found.holder), invoice.payee_name, invoice.words, invoice.amount_msat, found.fee_msat
     if dry_run:
-        raise already_started()
-    result = command.follow_in(found.holder, found.id)
-    if found.may_repeat:  # also with `again`, whose own repeat the first device could not recognise
-        raise AlreadyPaid(f"payment {found.id[:12]} has paid this; to pay again from here, give a new --key")
+        return ChannelQuote(*terms, found.max_fee_msat, 0, source.name)
+    command.progress(ChannelPaymentPlanned(*terms, found.max_fee_msat))
+    with _at_holder(command, found.holder) as own:
+        own.store_awaited(invoice, is_awaited=is_again)
+        payment = command.confirm(found.confirmed(asked, bill.note), payloads.ChannelPaymentShown)
+        result = command.follow(payment.id, invoice)
+        own.store_awaited(invoice, is_awaited=False)
     return result
 
 
-def _pay(
-    command: RelayedCommand, bill: Order, wish: payloads.PaySource, fee_msat: int, *, dry_run: bool
-) -> PaymentResult | ChannelQuote:
+def _may_follow(command: RelayedCommand, equal: payloads.EqualPayment) -> bool:
+    """Return True if `again` may pay. The repeat of such a command that missed its receipt must not."""
+    if not equal.invoice:
+        return equal.may_repeat
+    with _at_holder(copy(command), equal.holder) as own:
+        return equal.may_repeat and not own.is_awaited(_read(command, equal.invoice))
+
+
+def _repeat(command: RelayedCommand, equal: payloads.EqualPayment, *, dry_run: bool) -> PaymentResult:
+    if dry_run:
+        raise already_started()
+    with _at_holder(command, equal.holder) as own:
+        result = command.follow(equal.id)
+        if equal.invoice:
+            own.store_awaited(_read(command, equal.invoice), is_awaited=False)
+    if equal.may_repeat:
+        raise AlreadyPaid(f"payment {equal.id[:12]} has paid this; to pay anew, use --again or a new --key")
+    return result
+
+
+@contextmanager
+def _at_holder(command: RelayedCommand, holder: str) -> Iterator[Swaps]:
+    """Turn the command to the paying wallet, and yield this device's record of the receipts that it awaits."""
+    command.service = service = ServiceConnection.open(command.service.node.datadir, holder)
+    with WalletDb.opened(service.node.datadir, service.wallet) as book:
+        yield Swaps(book)
+
+
+def _read(command: RelayedCommand, text: str) -> Invoice:
     try:
-        invoice = read_invoice(wish.invoice, command.service.wallet.public.network)
+        return read_invoice(text, command.service.wallet.public.network)
     except NotProven:
         raise PeerError("the first device sent an invalid invoice", code="malformed-reply") from None
-    check_fetched(invoice, bill)
-    terms = (
-        one_line(wish.holder),
-        invoice.payee_name,
-        invoice.words,
-        invoice.amount_msat,
-        fee_msat,
-        wish.max_fee_msat,
-    )
-    command.progress(InvoiceFetched(bill.source_name, invoice.payee_name, invoice.issuer))
-    if dry_run:
-        return ChannelQuote(*terms, 0, bill.source_name)
-    command.progress(ChannelPaymentPlanned(*terms))
-    return command.follow_in(wish.holder, command.confirm(wish, payloads.ChannelPaymentShown).id, invoice)

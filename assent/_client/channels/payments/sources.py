@@ -15,7 +15,7 @@ from functools import partial
 from assent._client.channels.payments.choosing import Via, channel_wallets, first_able
 from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
 from assent._client.channels.payments.orders import with_invoice
-from assent._client.held_programs import is_held
+from assent._client.held_programs import forgotten_source, is_held
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payment_state.sources import SourceBill, paying_source, source_name
@@ -70,8 +70,9 @@ def sourced_order(
     synced_earlier(wallet, bill)
     if (repeated := repeated_order(wallet, bill)) is not None:
         return repeated
-    if not (bill.is_key_random or (bill.again and bill.key is None)):
-        _check_remembers(wallet)
+    is_meant = bill.is_key_random or (bill.again and bill.key is None)  # a device warns its own user
+    if not is_meant and is_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
+        raise forgotten_source()
     hosts = channel_wallets(wallet, is_named=is_named, is_needed=bool(source.offer) or via is Via.CHANNEL)
     invoice = _fetch(command, source, bill, list(hosts.values()))
     fetched = with_fetched(bill, source, invoice)
@@ -79,18 +80,6 @@ def sourced_order(
         return repeated
     wallet.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
     return fetched
-
-
-def _check_remembers(wallet: SyncedWallet) -> None:
-    """Raise Refused after a recovery: neither the chain nor the members know which sources were paid."""
-    if is_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
-        error = Refused(
-            "this client was recovered or replaces another, and cannot tell whether this was paid before; if it was "
-            "not, give --again and no key, or first run `assent service resume`",
-            code="programs-held",
-        )
-        error.facts = {"outcome": None}
-        raise error
 
 
 def source_bill(

@@ -12,12 +12,12 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Protocol
 
-from cluster.errors import ClusterError, Misbehaviour, PeerError, StateError
+from cluster.errors import ClusterError, Misbehaviour, PeerError, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, fields_of
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
-from cluster.protocol.inputs.forms import amount_error, form_sats, form_text
+from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
@@ -102,14 +102,12 @@ class InvoiceActs:
         self._plain_asks = 0
         if isinstance(found, payloads.EqualPayment):
             return {"spend": "", "earlier": fields_of(found), "to": source.name}
-        invoice, offer_id = self._read(name, found.invoice), source.id if source.offer else b""
-        if invoice.offer_id != offer_id or asked.amount_msat not in (None, invoice.amount_msat):
-            raise Misbehaviour(
-                "the first device sent an invoice for another payee or amount than you entered; it may be compromised",
-                code="draft-mismatch",
-            )
-        wish = payloads.PaySource(found.holder, found.token, invoice.text, found.max_fee_msat, note, asked)
-        return self._offer(name, wish, invoice, found.fee_msat) | {"address": "" if offer_id else source.name}
+        source.check_fetched(invoice := self._read(name, found.invoice), asked.amount_msat)
+        return self._offer(name, found.confirmed(asked, note), invoice, found.fee_msat) | {
+            "address": "" if source.offer else source.name,
+            "price": source.offer.foreign_price if source.offer else "",
+            "is_held": found.is_held,
+        }
 
     def _offer(self, name: str, wish: payloads.PayQuoted, invoice: Invoice, fee_msat: int) -> Facts:
         quote_id = secrets.token_hex(16)
@@ -220,6 +218,9 @@ class InvoiceActs:
 def _agreed_msat(source: Source, amount: str) -> int | None:
     msat = 1000 * (form_sats(amount) or 0) or source.msat
     if msat is None and source.offer is not None:  # or the first device would choose it
+        if price := source.offer.foreign_price:
+            with at_field("amount", problem="payee"):
+                raise UsageError(f"the offer costs {price}; enter that in sat or BTC", code="invalid-amount")
         raise amount_error("empty")
     if source.msat not in (None, msat):
         raise amount_error("differs")

@@ -45,6 +45,9 @@ export default {
   "source.repeat": "The same amount went to this payee before. Nothing new was sent.",
   "source.repeat.open": "A payment of the same amount to this payee has not ended. Nothing new was sent, and a second one must wait for it.",
   "source.second": "This is one more payment of the same amount to this payee.",
+  "source.forgotten": "Since {first} was restored or replaced, it cannot tell whether you paid this before. Ask the payee if you are not sure.",
+  "source.old": "This invoice is not new ({time}), so its receipt may be that of an earlier payment.",
+  "offer.price": "The offer costs {price}. Check that your amount matches.",
   "source.on-chain": "Pay the Bitcoin address instead",
   "source.no-max": "Max does not work over Lightning. Enter an amount, unless the payee sets it.",
 
