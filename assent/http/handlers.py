@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iter
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
 import msgspec
 
@@ -20,7 +20,6 @@ from assent._client import holdings
 from assent._client.addresses.addresses import address_for_key
 from assent._client.books.export import csv_lines
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
-from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
@@ -56,6 +55,9 @@ from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import Origin, Role
 from cluster.protocol.records.tokens import TokenRecord
+
+if TYPE_CHECKING:
+    from assent._client.channels.offer_replies import OfferDesk
 
 __all__ = ["Call", "Handlers", "Reply"]
 
@@ -119,7 +121,13 @@ class Handlers:
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
-        self._sources = SourceIntake(self._intake, lambda id_: desks.setdefault(id_, OfferDesk(datadir)))
+
+        def desk_of(wallet_id: bytes) -> OfferDesk:
+            from assent._client.channels.offer_replies import OfferDesk  # it loads channel code
+
+            return desks.setdefault(wallet_id, OfferDesk(datadir))
+
+        self._sources = SourceIntake(self._intake, desk_of)
         self._invoices = InvoiceIntake(self._host, self._session)
         self._channels = ChannelReader(datadir, keys)
         self._latest, self._commits = Shared[str](), Commits(datadir)

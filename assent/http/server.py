@@ -8,9 +8,8 @@ import socket
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from threading import Thread
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from assent._client.channels.offer_replies import OfferDesk
 from assent._client.service_config import HttpConfig
 from assent.events import Event, Progress
 from assent.http.failures import RequestFailed
@@ -19,6 +18,9 @@ from cluster.errors import ConfigError
 from cluster.features.phone.gateway.server import Tls
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import ConnectionKeys
+
+if TYPE_CHECKING:
+    from assent._client.channels.offer_replies import OfferDesk
 
 __all__ = ["HttpListening", "serving_http"]
 

@@ -7,12 +7,10 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.channels.payments.sources import offer_invoice, source_bill, with_fetched
-from assent._client.lightning.lnurl_fetching import fetch_invoice
 from assent._client.payments.accepting import Accepted, Submission, accepted_before
 from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
@@ -24,6 +22,9 @@ from assent.http.threads import busy, in_own_thread
 from cluster.errors import ClusterError, StateError
 from cluster.protocol.inputs.sources import read_source
 from cluster.protocol.records.tokens import TokenRecord
+
+if TYPE_CHECKING:
+    from assent._client.channels.offer_replies import OfferDesk
 
 __all__ = ["SourceIntake"]
 
@@ -122,6 +123,8 @@ class SourceIntake:
             return earlier
         assert bill.source is not None
         if (lnurl := source.lnurl) is not None:
+            from assent._client.lightning.lnurl_fetching import fetch_invoice  # it loads channel code
+
             fetch = partial(fetch_invoice, lnurl, bill.source.msat, network, wallet.socks)
         else:
             assert source.offer is not None

@@ -33,7 +33,6 @@ from cluster.errors import Misbehaviour, NoQuorum, PeerError, Refused, UsageErro
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.wallets.wallet import Wallet
-from lightning.invoice_requests import amount_for, read_reply, write_request
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice
 from taproot.offers import Offer
@@ -86,6 +85,8 @@ def source_bill(
     order: Order, source: Source, msat: int | None = None, max_fee_msat: int | None = None
 ) -> Order:
     """Return the order for a source, still without an invoice. Raise UsageError if the source rules out the amount."""
+    from lightning.invoice_requests import amount_for  # imported late: it loads channel code
+
     with reading_bill(order, ()):
         if msat is not None and not 0 < msat <= 1000 * MAX_MONEY_SATS:
             raise UsageError("the amount must be above 0 and at most 21 million BTC", code="invalid-amount")
@@ -149,6 +150,8 @@ def _with_invoice(bill: Order, invoice: Invoice) -> Order:
 
 def offer_invoice(offer: Offer, msat: int, network: Network, send: Callable[[bytes], bytes]) -> Invoice:
     """Request an offer's invoice through `send`, which returns the reply, and verify that it answers this request."""
+    from lightning.invoice_requests import read_reply, write_request
+
     try:
         request = write_request(offer, network, msat, int(time.time()), os.urandom(32))
     except NotProven as error:
