@@ -33,7 +33,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Replies
 from policy.judging.tags import OWNER_NO
 from policy.profile.wording import place, sats
-from taproot import Spend, SpendOutput
+from taproot import Spend, SpendOutput, offer_of
 
 if TYPE_CHECKING:
     from cluster.admin.answered import Answered, Asked
@@ -59,6 +59,7 @@ _HOW = {
 """How a device knows of an earlier payment, the most telling first."""
 
 _TWICE = "approve only if it is to be paid twice"
+_ONCE_MORE = "an offer can be paid many times, so approve only if you want one more payment"
 
 
 def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
@@ -204,6 +205,13 @@ class _Screen:
         return "this payee" if len(self.spend.outputs_to_others) == 1 else place(output)
 
     def repeats(self, earlier: Iterable[Precedent]) -> Iterator[str]:
+        if not any(offer_of(payee) for payee, _ in payments_in(self.spend)):
+            return self._repeats(earlier, _TWICE)
+        newest = sorted((one for one in earlier if one.repeated_by(self.spend)), key=lambda one: -one.at_ms)
+        same = (one for one in newest if one.spend_id == newest[0].spend_id)
+        return islice(self._repeats(same, _ONCE_MORE), 1)
+
+    def _repeats(self, earlier: Iterable[Precedent], advice: str) -> Iterator[str]:
         repeated: dict[bytes, Precedent] = {}
         for one in sorted(earlier, key=lambda one: (list(_HOW).index(one.how), -one.at_ms)):
             if one.spend_id not in repeated and one.repeated_by(self.spend):
@@ -214,7 +222,7 @@ class _Screen:
             what = f"{sats(first.amount_sats)} to {self._payee(first)}"
             what += f" and {len(others)} more of these payments" if others else ""
             text = _HOW[one.how].format(what=what, when=local_date(one.at_ms), id=one.request_id.hex()[:8])
-            yield f"REPEAT: {text}; {_TWICE}"
+            yield f"REPEAT: {text}; {advice}"
         tellers: dict[str, list[str]] = {}
         for name, codes in self.codes.items():
             short_id = repeat_in(codes)
@@ -222,4 +230,4 @@ class _Screen:
                 tellers.setdefault(short_id, []).append(name)
         for short_id, names in tellers.items():
             what = "the same amount to the same payee in the last 30 days"
-            yield f"REPEAT: {', '.join(names)} signed {what}, in request {short_id}; {_TWICE}"
+            yield f"REPEAT: {', '.join(names)} signed {what}, in request {short_id}; {advice}"

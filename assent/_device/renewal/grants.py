@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from cluster.protocol.machine.step import Now
@@ -11,13 +11,14 @@ from cluster.protocol.messages.codec import Identity
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.table import note
+from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.grants import GrantBody, id_of_grant, sign_grant
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node
 from policy.judging.granting import share_of
 from policy.judging.grants import Grant
+from taproot import OFFER
 
 __all__ = ["MovedGrants", "moved_grants"]
 
@@ -34,7 +35,12 @@ class MovedGrants:
 
 
 def moved_grants(
-    old: Node, judge: PolicyJudge, wallet_ids: Collection[bytes], successor: Identity, now: Now
+    old: Node,
+    judge: PolicyJudge,
+    wallet_ids: Collection[bytes],
+    successor: Identity,
+    now: Now,
+    records: Iterable[Record],
 ) -> MovedGrants:
     """Return the records that move an old node's grants for these wallets. `given` must follow `NodeJoined`."""
     # Not before the old node's last spend, even if the system clock has been set back.
@@ -53,16 +59,32 @@ def moved_grants(
                 )
     # Otherwise the start would be dated when the clock is next confirmed, which is after the grants.
     dated = [note(RecoveredRecord(start_ms, confirmed=True))] if given else []
-    return MovedGrants((*dated, *_ended_offers(judge, successor, now), *given), tuple(revoked))
+    lost_ms = _lost_until(records, now) | dict.fromkeys(
+        wallet_ids if old.heads.quarantine else (), now.wall_ms
+    )
+    return MovedGrants((*dated, *_ended_offers(judge, lost_ms, successor, now), *given), tuple(revoked))
 
 
-def _ended_offers(judge: PolicyJudge, successor: Identity, now: Now) -> Iterator[Record]:
-    """Yield a revoked grant for each offer that has had one, so that the successor too asks before paying it."""
-    for offer, last in judge.grants.offers.items():
-        body = GrantBody(last.wallet_id, offer, 1, 0, 1, "", 0, last.grant.id)
+def _lost_until(records: Iterable[Record], now: Now) -> dict[bytes, int]:
+    """Return until when a restored member may have lost grants, by wallet."""
+    return {
+        record.wallet_id: read(record).at_ms if record.kind == "channel-back" else now.wall_ms
+        for record in records
+        if record.kind in {"channel-unproven", "channel-back"} and any(record.wallet_id)
+    }
+
+
+def _ended_offers(
+    judge: PolicyJudge, lost_ms: dict[bytes, int], successor: Identity, now: Now
+) -> Iterator[Record]:
+    """Yield a revoked grant for each offer that has had one, and for `Grants.lost_ms`, so that the successor asks."""
+    ended = {offer: (last.wallet_id, last.grant.made_at_ms) for offer, last in judge.grants.offers.items()}
+    ended |= {OFFER + wallet_id: (wallet_id, at_ms) for wallet_id, at_ms in lost_ms.items()}
+    for offer, (wallet_id, at_ms) in ended.items():
+        body = GrantBody(wallet_id, offer, 1, 0, 1, "", at_ms, bytes(32))
         encoded, signature = sign_grant(body, successor.sign)
-        yield note(GrantRecord(now.wall_ms, encoded, signature), last.wallet_id)
-        yield note(GrantRevoked(now.wall_ms, id_of_grant(encoded)), last.wallet_id)
+        yield note(GrantRecord(now.wall_ms, encoded, signature), wallet_id)
+        yield note(GrantRevoked(now.wall_ms, id_of_grant(encoded)), wallet_id)
 
 
 def _rest(judge: PolicyJudge, grant: Grant, wallet: Wallet, made_at_ms: int) -> Iterator[GrantBody]:

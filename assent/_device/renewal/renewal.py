@@ -211,7 +211,7 @@ def _grants_to_move(old: Party, new: Party, passphrase: bytes) -> MovedGrants:
     with closing(Archive(old.store)) as archive:
         judge = policy_judge(old.need_roster(), old.part.identity, archive)
         node = node_of(old, old.keys(old_seed), judge, (), None, archive)
-        moved = moved_grants(node, judge, dealt, successor, now())
+        moved = moved_grants(node, judge, dealt, successor, now(), old.standing)
     old_seed.wipe()
     new_seed.wipe()
     return moved

@@ -22,7 +22,7 @@ from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.log import Body
 from curve import tagged_hash
 from policy.judging.grants import Grant
-from taproot import offer_of
+from taproot import OFFER, offer_of
 
 __all__ = ["GRANT_DOMAIN", "MAX_AHEAD_MS", "MAX_LIVE", "GrantBody", "Grants", "id_of_grant", "sign_grant"]
 
@@ -81,6 +81,14 @@ class Grants:
         self._seen_ids: set[bytes] = set()
         self.offers: dict[bytes, ActiveGrant] = {}
         """The newest grant, revoked or not, of each offer that has ever had one in any wallet."""
+
+    def lost_ms(self, wallet_id: bytes) -> int:
+        """Return until when this node may have lost the wallet's grants under an earlier seed phrase, or 0.
+
+        That is stored as the date of a revoked grant, with the wallet's id in place of an offer's.
+        """
+        mark = self.offers.get(OFFER + wallet_id)
+        return 0 if mark is None else mark.grant.made_at_ms
 
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
         """Return the wallet's grants (pre-approvals) that have not been revoked, including expired ones."""

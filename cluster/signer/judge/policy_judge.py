@@ -304,7 +304,8 @@ class PolicyJudge(Timekeeper):
         if payment.invoice.policy_payee in self.grants.offers:
             return "this offer's grant was revoked, or is another wallet's"
         gate, policy = self.channel_gates.get(wallet_id), self.profiles.kept.get(wallet_id)
-        if gate is None or gate.came_back_ms is None or (policy and policy.at_ms > gate.came_back_ms):
+        lost_ms = max(self.grants.lost_ms(wallet_id), (gate.came_back_ms or 0) if gate else 0)
+        if not lost_ms or (policy and policy.at_ms > lost_ms):
             return ""
         return (
             "this restored node may have lost a grant, so offers ask until the wallet's policy is next edited"

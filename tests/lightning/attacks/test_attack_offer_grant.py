@@ -10,9 +10,12 @@ from worlds.nested import fresh
 from worlds.offers import Issuer
 from worlds.paying_members import DAY_MS, Payers, policy
 
+from assent._device.renewal.grants import moved_grants
+from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.request_details import grounds_at_node
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, PaymentJudged
 from cluster.protocol.records.journal import GrantRecord
+from cluster.protocol.records.table import read
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import GrantEnded, GrantGiven, PolicyProposed
 from policy.budget import bookings
@@ -210,3 +213,44 @@ def test_200_payments_under_the_ready_policy_ask_nobody_and_stop_at_the_sum():
     world.owners_say(beyond, yes=True, names=["node0"])
     assert world.settle_orders(beyond)[0].preimage
     assert not blamed(audit_of(world))
+
+
+def test_a_stream_gets_one_warning_of_a_repeat():
+    world = granted(40, "", names=["node0"])
+    assert drained_msat(world, 10_000, 0, tries=4) == 40_000
+    node = world.members[0].node
+    for known in ("this device signed", "also waits"):
+        world.nodes.advance(1_000)
+        order = ordered(world, 10_000)
+        assert world.tags(order, [0]) == {UNDECIDED}
+        [line] = precedents_at_node(
+            node, node.signing.tickets.whole[order.payment.id], world.nodes.now.wall_ms
+        )
+        assert line.startswith("REPEAT: ") and known in line and "twice" not in line
+
+
+@pytest.mark.parametrize("is_back", [True, False])
+def test_the_successors_of_a_restored_member_ask_until_their_policy_changes(is_back):
+    """Members that were never restored stand in for the successors."""
+    world = Payers(3, 4, text := ASKS.replace("ask", "approve"))
+
+    def tags_after_renewal(old, new):
+        node, seat = world.members[old].node, world.members[new].seat
+        disk = world.members[old].seat.disk
+        for record in moved_grants(
+            node, node.judge, [world.wallet_id], seat.identity, world.nodes.now, disk
+        ).given:
+            world.members[new].node.judge.apply(read(record), record.wallet_id)
+        return world.tags(ordered(world, 5_000), [new])
+
+    assert tags_after_renewal(3, 2) == {None}
+    copy = list(world.members[3].seat.disk)
+    give(world.nodes, world.wallet_id, 1, [world.members[3].name])
+    lose(world.members[3], copy)
+    if is_back:
+        bring_back(world, world.members[3])
+    assert tags_after_renewal(3, 2) == tags_after_renewal(2, 1) == {UNDECIDED}
+    assert world.tags(world.order(), [1]) == {None}
+    world.nodes.advance(1_000)
+    world.nodes.answer(world.members[1].name, PolicyProposed(f"{text}# checked", world.wallet_id))
+    assert world.tags(ordered(world, 5_000), [1]) == {None}

@@ -173,6 +173,16 @@ def test_the_successor_knows_the_offers_whose_grants_are_over(world, tmp_path):
         assert offer in _stored_grants(party).offers
 
 
+def test_the_successor_knows_when_a_member_may_have_lost_grants(world, tmp_path):
+    datadir = device_of(world, tmp_path)
+    with opened(datadir) as party:
+        wallet_id = _stored_grants(party).all[0].wallet_id
+        party.append_records(QuarantineRecord(0, 0, 0, 0, 0, bytes(32), None))
+    advance(ignore, datadir, PASSPHRASE)
+    with opened(datadir) as party:
+        assert _stored_grants(party).lost_ms(wallet_id)
+
+
 def test_a_node_that_was_rolled_back_passes_on_no_grant(world, tmp_path):
     datadir = device_of(world, tmp_path)
     with opened(datadir) as party:
