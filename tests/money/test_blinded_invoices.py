@@ -45,3 +45,18 @@ def test_a_restarted_host_is_not_taken_for_an_older_one(purse):
 def test_no_swap_is_advised(purse):
     error = purse("pay", blinded_invoice(5_000, now_s=purse.cluster.now_s), "--yes", fails=7)["error"]
     assert error["code"] == "no-route" and "swap" not in error["text"]
+
+
+def test_no_request_is_made_before_a_restarted_host_knows_its_members(purse):
+    cluster = purse.cluster
+    run_older(cluster, "node0", revision=8)
+    deliver = cluster.deliver
+    cluster.deliver = lambda envelope: envelope.sender == "node0" or deliver(envelope)
+    cluster.restart(HOST)
+    cluster.wait(lambda: cluster.hosted().parts.members.tip())
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        assert not line.ask(AskInvoices(())).tip  # which every request needs
+        cluster.deliver = deliver
+        cluster.wait(lambda: len(cluster.hosted().parts.members.reports()) == 3)
+        news = line.ask(AskInvoices(()))
+        assert news.tip and "node0" in news.refuses_blinded.reason

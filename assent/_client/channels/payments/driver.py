@@ -157,8 +157,10 @@ class PaymentDriver:
         """Return news from which requests can be made. If there is none, ask the host, and return None."""
         if self._question is not None:
             self._read_answer(self._question)
-        if self.is_ready and (fresh := self._line.fresh) is not None and fresh.tip:
-            return fresh
+        if self.is_ready and (fresh := self._line.fresh) is not None:
+            if fresh.tip:
+                return fresh
+            self.is_ready = False  # the refusal of a quote says why
         if self._question is None and time.monotonic() >= self._ask_at and first.channel is not None:
             order = first.channel.order
             asks = AskInvoices(()) if self.is_ready else AskQuote(order.invoice, order.max_fee_msat)

@@ -18,7 +18,10 @@ from lightning.values import Refusal
 def blank_news(wallet: WalletParts) -> News:
     """Return news with only what a client needs to make requests."""
     refused = shown(refusal) if (refusal := blinded_obstacle(wallet)) else None
-    return News(wallet.records.state.height, wallet.members.tip(), refuses_blinded=refused)
+    # Clients make no request without a tip. Until w members have greeted, too few may be able to read and end one.
+    greeted = sum(wallet.context.versions.revision(member) > 0 for member in wallet.group.members)
+    tip = wallet.members.tip() if greeted >= wallet.group.w else 0
+    return News(wallet.records.state.height, tip, refuses_blinded=refused)
 
 
 def blinded_obstacle(wallet: WalletParts) -> Refusal | None:
