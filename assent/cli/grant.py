@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 import click
@@ -39,7 +40,20 @@ def grant() -> None:
     """Manage grants: pre-approvals of payments to one payee, up to a total amount and until a date."""
 
 
-@grant.command("make")
+class _WithSum(click.Command):
+    """Takes `--sum 10 USD` as one amount."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        joined: list[str] = []
+        for word in args:
+            if word.isalpha() and re.search(r"--sum[ =][0-9.,_]+$", " ".join(joined[-2:])):
+                joined[-1] += f" {word}"
+            else:
+                joined.append(word)
+        return super().parse_args(ctx, joined)
+
+
+@grant.command("make", cls=_WithSum)
 @common
 @passphrase_options
 @click.option("--wallet", default="", help="Name of the wallet, if there are several.")

@@ -17,7 +17,7 @@ from policy.exposure.circumstances import circumstances_of
 from policy.exposure.losses import DAY, Loss, Thefts, windows_of
 from policy.exposure.places import Place, places_of
 from policy.exposure.relaxing import unchecked
-from policy.judging.channel_parts import part_sentences
+from policy.judging.channel_parts import part_sentences, with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes
 from policy.profile.profile import Profile
@@ -117,7 +117,7 @@ ORACLES_ASSUMED = (
 CHANNELS_ASSUMED = (
     "funding a channel counts as paying a stranger; losses leave out what is already in channels, which their "
     "dealer can take up to its cap if it was hostile while it dealt, and the fees of closing them; a payment through "
-    "channels needs as many members as the channel log does, which may be more than shown"
+    "channels may need more members than shown if the wallet tolerates several hostile ones"
 )
 
 
@@ -232,7 +232,9 @@ def _band(
     place: Place, above: int, up_to: int, here: list[Cell], wallet: WalletFacts, digests: Mapping[Role, bytes]
 ) -> Band:
     def quorums(needs: frozenset[Need], *, is_patient: bool) -> tuple[Quorum, ...]:
-        tried = subsets(wallet.roles, wallet.t)
+        # Policy files do not say how many members may be hostile. One gives the smallest quorums.
+        least = with_quorum(wallet, 1).w if place.by_channel and wallet.t > 1 else wallet.t
+        tried = subsets(wallet.roles, least)
         return smallest(
             group
             for group in tried

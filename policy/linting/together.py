@@ -48,8 +48,9 @@ def _signable(survey: Survey) -> Iterator[Remark]:
             text = (
                 f"{', '.join(roles)} would pay {place.name}, but too few other nodes would, so no quorum can"
             )
+            count = "more" if place.by_channel else survey.t
             yield _set(
-                Severity.WARNING, text, f"add it to the lists of {survey.t} nodes, each with a tier for it"
+                Severity.WARNING, text, f"add it to the lists of {count} nodes, each with a tier for it"
             )
 
 

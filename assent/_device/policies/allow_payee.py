@@ -201,7 +201,7 @@ def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> All
     if pending:
         proposed = node.change_texts(pending[0].id)
         texts = Texts(proposed.text, proposed.base)
-    list_name, new_texts = _choose_list(payee, texts)
+    list_name, new_texts = _choose_list(payee, texts, wallet)
     if pending and new_texts is not None:
         progress(ReplacesPendingChange())
     return AllowPlan(replace(payee, list_name=list_name), wallet, new_texts)
@@ -222,14 +222,26 @@ def allow_payee(
     return PayeeAllowed(plan.payee.typed, not pending, pending[0] if pending else None, consented)
 
 
-def _choose_list(payee: Payee, texts: Texts) -> tuple[str, Texts | None]:
+def _without_list(payee: Payee, wallet: str) -> str:
+    option = f" --wallet {wallet}" if wallet else ""
+    change = f"`assent policy set FILE{option}`"
+    if not any(map(offer_of, payee.scripts)):
+        return f"run this command on the other nodes, or set a policy that has a list with {change}"
+    budget = "velocity: {window: 24h, sum: AMOUNT, per: kind}"
+    return (
+        f"on each member, run `assent grant make --to {payee.text} --sum AMOUNT --for 30d{option}`; "
+        f"or for a daily limit run `assent policy show{option} > FILE`, add the first tier "
+        f"`- {{name: shop, when: {{pays_only: [{payee.text}], {budget}}}, then: approve}}`, and run {change}"
+    )
+
+
+def _choose_list(payee: Payee, texts: Texts, wallet: str) -> tuple[str, Texts | None]:
     if any(map(offer_of, payee.scripts)) and not profile_of_texts(texts.text, texts.base).channel_rules:
         raise UsageError(REASONS["no-channels"], code="payee-list-allows-nothing")
     lists = {name: text for text in (texts.text, texts.base) if text for name in payee_lists(text)}
     if not lists:
         raise UsageError(
-            "this node's policy has no payee list to add to; run this command on the other nodes, "
-            "or set a policy that has a list with `assent policy set FILE`",
+            f"this node's policy has no payee list to add to; {_without_list(payee, wallet)}",
             code="no-payee-list",
         )
     if payee.list_name not in {"", *lists}:

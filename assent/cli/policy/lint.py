@@ -359,7 +359,7 @@ def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
         lines.append(f"  {top:<20}{words}".rstrip())
         lines += wrapped(_quorum_words(survey, band), "      ", "        ")
     if bands[0].place.by_channel:
-        lines.append("  But as many members as must stay on have to approve: all three in a 2-of-3.")
+        lines.append(f"  Whoever steals {survey.t} of the nodes can still take all that the channels hold.")
     return lines
 
 

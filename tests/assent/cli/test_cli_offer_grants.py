@@ -1,6 +1,7 @@
 """`assent grant make --to OFFER --sum 10USD --for 2d`, with a price server on loopback."""
 
 import io
+import re
 
 import pytest
 from worlds import homely
@@ -148,10 +149,37 @@ def test_the_budgets_leave_out_limits_that_cannot_apply(home, capsys):
     assert "(through channels)" in out and "(in transactions)" not in out
 
 
-def test_who_can_says_at_an_offer_that_the_threshold_is_not_enough(tmp_path, capsys):
-    files = [tmp_path / f"{name}.yaml" for name in ("home", "office", "cloud")]
-    for file in files:
-        file.write_text(policy(f"{{name: shop, when: {{pays_only: [{OFFER}]}}, then: approve}}"))
-    assert run(["policy", "who-can", *map(str, files), "--roles", "home,office,cloud"]) == 0
-    [table] = [part for part in capsys.readouterr().out.split("\n\n") if part.startswith("Pay offer:")]
-    assert "must stay on" in table
+@pytest.mark.parametrize(("t", "n", "w"), [(2, 3, 3), (3, 4, 3), (3, 5, 4), (1, 2, 1)])
+def test_who_can_counts_the_verdicts_that_channels_need(t, n, w, tmp_path, capsys):
+    file, roles = tmp_path / "a.yaml", ",".join("abcde"[:n])
+    file.write_text(
+        policy("{name: all, when: {pays_only: anyone}, then: approve}", more=f"lists: {{shop: [{OFFER}]}}")
+    )
+    assert run(["policy", "who-can", *[str(file)] * n, "--roles", roles, "--threshold", str(t)]) == 0
+    tables = dict(part.partition("\n")[::2] for part in capsys.readouterr().out.split("\n\n"))
+    assert f"themselves: any {t}" in tables["Pay a stranger"]
+    for title in ("Pay offers in shop", "Pay a stranger through channels"):
+        assert f"themselves: any {w}" in tables[title] and f"steals {t} " in tables[title]
+
+
+def test_a_sum_and_its_unit_may_be_two_words(home, server):
+    server.body = '{"USD": 100000}'
+    use_source(home.datadir, source_of(server.url, "USD"))
+    for words in ("--sum 10 USD", "--sum=10000 sat", "--sum 0.0001 BTC"):
+        assert make(*words.split(), "--yes") == 0
+    for words in ("--sum 10 000sat", "--sum 10sat BTC", "--sum 10 --yes BTC", "--sum 10 stas"):
+        assert make(*words.split(), "--yes") == 2
+    assert [grant.sum_sats for grant in Node(home.datadir).grants()] == [10_000] * 3
+
+
+def test_the_advice_for_a_policy_without_a_list_works(home, tmp_path, capsys):
+    assert run(["policy", "allow", OFFER, "--wallet", "channels", "--yes", *AT_NODE, *PASS]) == 2
+    [line] = capsys.readouterr().err.splitlines()
+    grant, show, tier, change = re.findall("`(?:assent )?(.*?)`", line)
+    assert run([*grant.replace("AMOUNT", "9sat").split(), *AT_NODE, *PASS]) == 0
+    capsys.readouterr()
+    assert run([*show.split()[:-2], *AT_NODE]) == 0
+    text = capsys.readouterr().out.replace("tiers:\n", f"tiers:\n  {tier.replace('AMOUNT', '1btc')}\n")
+    (tmp_path / "FILE").write_text(text)
+    run([*change.split(), *AT_NODE, *PASS])
+    assert [each.wallet for each in Node(home.datadir).changes()] == ["channels"]
