@@ -15,13 +15,13 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import Level, ignore
+from cluster.admin.dates import local_date
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import ChainError, ConfigError, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from policy.profile.wording import remaining
 
 __all__ = [
     "capacities",
@@ -91,13 +91,13 @@ def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:
         text = "this device knows only the wallet's coins; for what is in its channels, run this on an owner's client"
     else:
         capacity = read_capacity(synced.ledger, charter.name)
-        age_ms = None if capacity is None else max(1, synced.ledger.now_ms() - capacity.as_of_ms)
+        age_ms = None if capacity is None else synced.ledger.now_ms() - capacity.as_of_ms
         if age_ms is not None and age_ms < _CURRENT_MS and process_at(party.datadir.control_socket):
             return
-        asked = "has not been asked yet" if age_ms is None else f"last answered {remaining(age_ms)} ago"
+        fetched = "never fetched" if capacity is None else f"last fetched at {local_date(capacity.as_of_ms)}"
         text = (
-            f"the channels' host {asked}, so Lightning payments and closes may be missing or unexplained; "
-            f"`assent channel list --wallet {charter.name}` updates them"
+            f"the channels' balances were {fetched}, so Lightning payments and closes may be missing or "
+            f"unexplained; `assent channel list --wallet {charter.name}` updates them"
         )
     call.output.talk(text, Level.WARNING)
 

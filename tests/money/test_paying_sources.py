@@ -381,3 +381,26 @@ def test_one_item_of_an_offer_with_quantities_is_paid(purse, shop):
 
 def test_a_source_takes_no_label(purse, payee):
     assert "label a payment" in str(purse("label", payee[0], "shop", fails=2))
+
+
+def test_only_the_payees_words_are_marked_as_unverified(purse, shop):
+    offer = shop.offer(words="tea")
+    purse("pay", offer, AMOUNT, "--key", "first")
+    purse("pay", offer, AMOUNT, "--key", "second", "--note", "mine")
+    for words in (("payments", "first"), ("history", *CHANNELS)):
+        assert "“tea” (unverified)" in purse.printed(*words)
+    assert "“mine”" in purse.out and purse.out.count("unverified") == 1
+    assert "unverified" not in str(books(purse))
+
+
+def test_old_balances_are_not_blamed_on_a_silent_host(purse):
+    purse("channel", "list")
+    purse.printed("history", *CHANNELS)
+    assert "balances were last fetched at" in purse.said and "answered" not in purse.said
+
+
+def test_more_than_the_channels_hold_names_their_capacity(purse, shop, server):
+    shop.reply = lambda request: [{INVOICE_ERROR: invoice_error("MissingPaths")}]
+    for text, code in ((server.address, 4), (shop.offer(), 7)):
+        assert "the channels can send" in purse("pay", text, "0.1btc", fails=code)["error"]["text"]
+    assert "the channels can send" not in purse("pay", shop.offer(), AMOUNT, fails=7)["error"]["text"]

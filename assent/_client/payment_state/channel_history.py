@@ -35,6 +35,7 @@ class LightningEntry(Struct, frozen=True):
         preimage: the receipt; None only for HTLCs that were lost in a closed channel.
         overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
         source: the Lightning address, LNURL or offer that was paid, if any.
+        is_note_unverified: True if the payee wrote `note`.
     """
 
     time: int
@@ -47,6 +48,7 @@ class LightningEntry(Struct, frozen=True):
     preimage: str | None
     overpaid_msat: int = 0
     source: str | None = None
+    is_note_unverified: bool = False
 
 
 class Movement(NamedTuple):
@@ -90,4 +92,5 @@ def _sent(payment: Payment, moved_ms: int) -> LightningEntry:
         note=record.note or channel.order.description,
         preimage=channel.preimage.hex() or None,
         source=source_name(record),
+        is_note_unverified=bool(channel.order.description) and record.note in ("", channel.order.description),
     )

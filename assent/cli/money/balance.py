@@ -23,7 +23,7 @@ from assent.cli.call import Call, common
 from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
-from assent.cli.output import Output
+from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
 from policy.profile.wording import remaining, sats
@@ -192,7 +192,7 @@ def _lightning_text(output: Output, result: History) -> str:
             f"to {entry.source}" if entry.source else "",
             output.amounts(_joined(fee, excess)),
             "" if entry.preimage else "(no receipt)",
-            _quoted(entry.note),
+            foreign(entry.note) if entry.is_note_unverified else _quoted(entry.note),
         )
         return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes
 

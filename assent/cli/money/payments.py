@@ -156,9 +156,10 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     yield "payment", payment.id
     yield "status", "; ".join(filter(None, (_status(payment), one_line(payment.explanation))))
     if (channel := payment.channel) is not None:
+        words = f" {foreign(channel.description)}" if channel.description else ""
         yield (
             "pays",
-            f"{output.amounts(msats(channel.amount_msat))} to {channel.payee}{_quoted(channel.description)}",
+            f"{output.amounts(msats(channel.amount_msat))} to {channel.payee}{words}",
         )
         fee = (
             f"at most {msats(channel.max_fee_msat)}" if channel.fee_msat is None else msats(channel.fee_msat)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.paying.planning import hoped_for
 from cluster.features.channels.host.peers import partners_in
 from cluster.features.channels.host.troubles import quoted, shown
 from cluster.features.channels.protocol.payments import FETCH_MS, PayTrouble
@@ -24,6 +25,8 @@ from lightning.values import Refusal
 from lightning.wire.features import relays_messages
 from lightning.wire.messages import OnionMessage
 from taproot.blinded_paths import BlindedPath
+from taproot.offer_invoices import ASKED
+from taproot.tlv import Reader
 
 MAX_FETCHES = 64
 """The most unanswered requests of one client."""
@@ -106,6 +109,9 @@ class InvoiceFetcher:
         if onion.INVOICE_ERROR in records:
             said = quoted(error_text(records[onion.INVOICE_ERROR]).encode())
             reason = f"the payee refuses, and says {said}; check the amount, or ask the payee"
+            most_msat = sum(hop.spendable_msat for hop in hoped_for(self._wallet, self._wallet.records.state))
+            if most_msat < int.from_bytes(dict(Reader(fetch.request).records()).get(ASKED, b"")):
+                reason = f"the channels can send only {most_msat // 1000:,} sat, and {reason}"
         self._end(fetch, records.get(onion.INVOICE) or Refusal(FetchTrouble.DECLINED, reason))
 
     def run(self) -> list[int]:
