@@ -25,6 +25,9 @@ __all__ = ["fetch_invoice"]
 TIMEOUT_S = 20.0
 """The time for both requests together, with their redirects."""
 
+_PROXY_TIMEOUT_S = 40.0
+"""The same through a proxy. It must end before the coordinator gives up on a relayed request."""
+
 _MAX_REDIRECTS = 3
 
 
@@ -37,7 +40,8 @@ def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) 
     """
     # An onion service must not learn our IP address by naming a callback outside Tor.
     connector = Connector(socks or Connector().proxy_for(lnurl.host))
-    ask = partial(_ask, connector, network, time.monotonic() + connector.timeout_s(lnurl.host, TIMEOUT_S))
+    timeout_s = _PROXY_TIMEOUT_S if connector.proxy_for(lnurl.host) else TIMEOUT_S
+    ask = partial(_ask, connector, network, time.monotonic() + timeout_s)
     try:
         terms = ask(lnurl.url)
         check_kind(terms.get("tag", ""))

@@ -13,6 +13,7 @@ from worlds.stub_internet import DOMAIN, PUBLIC, mainnet_invoice, stub_internet
 
 from assent._client.lightning import lnurl_fetching
 from cluster.errors import PeerError, UsageError
+from cluster.process.service_calls import ANSWER_S
 from cluster.protocol.inputs.lnurl import is_lnurl, read_lnurl
 
 URL, ONION = "https://shop.example/Pay?id=SECRET", "b" * 56 + ".onion"
@@ -138,6 +139,14 @@ def test_all_steps_share_one_deadline(net, monkeypatch):
     clock, step_s = time.monotonic, 0.6 * lnurl_fetching.TIMEOUT_S
     monkeypatch.setattr(time, "monotonic", lambda: clock() + step_s * len(net.dialled))
     assert "in time" in failure(net)
+
+
+def test_a_fetch_by_proxy_ends_before_the_relay_gives_up(net, monkeypatch):
+    waits_s = []
+    monkeypatch.setattr(lnurl_fetching, "get", lambda _url, _connect, s: waits_s.append(s) or (504, "", b""))
+    with proxy({}) as tor:
+        failure(net, socks=tor.where)
+    assert waits_s[0] <= ANSWER_S - 10
 
 
 def test_a_silent_resolver_is_given_up(net, monkeypatch):
