@@ -41,7 +41,7 @@ def test_an_issuers_name_is_escaped_and_marked_as_unverified(show):
 
 def test_a_price_in_another_currency_is_not_shown_as_bitcoin(show):
     offer = SHOP.offer(250, expires_s=2**64 - 1, changes={offers.CURRENCY: "USD", offers.MOST: 0})
-    assert "USD" in show(offer)["amount"]
+    assert "2.50 USD" in show(offer)["amount"]
     facts = show(offer, "--json")
     assert (facts["amount_msat"], facts["currency"], facts["currency_amount"]) == (None, "USD", 250)
 

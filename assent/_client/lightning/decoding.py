@@ -26,6 +26,7 @@ class OfferInfo(Struct, frozen=True):
     amount_msat: int | None
     currency: str | None
     currency_amount: int | None
+    foreign_price: str | None
     max_quantity: int | None
     networks: list[str]
     words: str
@@ -42,6 +43,7 @@ class OfferInfo(Struct, frozen=True):
             amount_msat=offer.price_msat or 1000 * (link_sats or 0) or None,
             currency=offer.currency or None,
             currency_amount=offer.price if offer.currency else None,
+            foreign_price=offer.foreign_price or None,
             max_quantity=offer.max_quantity,
             networks=[network.value for network in offer.networks],
             words=offer.words,

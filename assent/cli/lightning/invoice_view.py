@@ -36,7 +36,7 @@ def offer_lines(output: Output, offer: OfferInfo) -> list[str]:
     """Return a line for each field of the offer."""
     price = output.amounts(msats(offer.amount_msat)) if offer.amount_msat else "you name it"
     if offer.currency:
-        price = f"{offer.currency_amount:,} in the smallest unit of {offer.currency}; you name the sats"
+        price = f"{offer.foreign_price}; you name the sats"
     return [
         *_shared_lines(offer, f"{price} ({', '.join(offer.networks) or 'an unknown chain'})"),
         *([] if offer.max_quantity is None else [f"items    1 to {offer.max_quantity or 'any number'}"]),
