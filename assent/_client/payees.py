@@ -5,7 +5,6 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from itertools import accumulate
 from pathlib import Path
 
@@ -22,10 +21,10 @@ from cluster.protocol.inputs.destinations import (
     payee_name,
     read_destination,
 )
+from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
 from policy.profile.wording import sats, shown
 from taproot import Invoice, Network, least_sats, script_to_address
-from taproot.invoices import is_lightning
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link, read_link
 
@@ -33,9 +32,7 @@ __all__ = [
     "Payee",
     "PayeeList",
     "listed_payees",
-    "may_be_label",
     "read_payees",
-    "unclear_name",
     "uploaded_payees",
 ]
 
@@ -132,21 +129,10 @@ def _means_source(
         if labels.is_own(named[0]):  # a token or a phone can set such a label
             raise unclear_name(text, "is the label of one of your own addresses")
         return False
-    payees = [name for at, name in labels.of("addr").items() if "@" in name and not labels.is_own(at)]
-    for name in get_close_matches(text.lower(), map(str.lower, payees), 1, 0.9):
-        raise unclear_name(text, f"resembles the label {shown(name, 100)}")
+    check_unlike(
+        text, (name for at, name in labels.of("addr").items() if "@" in name and not labels.is_own(at))
+    )
     return True
-
-
-def may_be_label(text: str) -> bool:
-    """Return True for `name@host`, which can be a label as well as a Lightning address."""
-    return "@" in text and not (is_lightning(text) or is_link(text))
-
-
-def unclear_name(text: str, reason: str) -> UsageError:
-    """Return the error for a Lightning address by which the user may mean a Bitcoin address."""
-    advice = f"give the Bitcoin address, or for the Lightning address write lightning:{shown(text, 100)}"
-    return UsageError(f"{shown(text, 100)} {reason}; {advice}", code="ambiguous-payee")
 
 
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:

@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from assent._client.channels.payments.choosing import Via
-from assent._client.payees import PayeeList, may_be_label, read_payees, unclear_name
+from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.command import PaymentCommand
@@ -30,6 +30,7 @@ from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels
+from cluster.protocol.inputs.names import may_be_label, unclear_name
 from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import Network, OutPoint
 

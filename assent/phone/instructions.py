@@ -271,11 +271,13 @@ def _swap_for_source(wallet: SyncedWallet, order: Order, payee: Payee) -> Paymen
     from assent._client.channels.payments.choosing import Via
     from assent._client.channels.payments.intake import invoice_of
     from assent._client.channels.payments.sources import sourced_order
+    from assent.phone.sources import check_not_a_name
 
     def unlock() -> ClientSession:
         raise ValueError("only an offer needs the client's keys, and no swap pays one")
 
     command, source = PaymentCommand(wallet, unlock), read_source(payee.to, wallet.book.wallet.network)
+    check_not_a_name(wallet, source)
     order = sourced_order(command, order, source, 1000 * payee.sats or None, via=Via.SWAP)
     return InvoicePayment(invoice_of(order), order).planner(wallet)
 

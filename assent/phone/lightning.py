@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from assent._client.channels.invoices.invoices import (
     InvoiceWish,
     OwnInvoice,
@@ -42,6 +44,7 @@ from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
@@ -53,6 +56,9 @@ __all__ = ["DeviceLightning", "Fetched", "InvoiceAnswer", "InvoiceQuestion", "an
 
 _MOST_SEARCHED = 200
 """How many of the newest payments are searched for a device's unpaid ones."""
+
+_MOST_BYTES = MAX_RELAYED_BYTES - 4096
+"""What the overviews of all wallets may take of one signed answer."""
 
 Fetched = tuple[payloads.QuoteSource, str] | None
 """The request and the invoice that a quote fetched, so that a device cannot pass another off as the source's."""
@@ -96,7 +102,8 @@ class DeviceLightning:
         """Answer a request that came by the wallet `name`."""
         if isinstance(wish, payloads.GetLightning):
             names = list(stored_channel_wallets(self.datadir))[:MAX_CHANNEL_WALLETS]
-            return payloads.LightningShown(tuple(self._overview(holder, wish) for holder in names))
+            shown = (_fitting(self._overview(holder, wish), _MOST_BYTES // len(names)) for holder in names)
+            return payloads.LightningShown(tuple(shown))
         if isinstance(wish, payloads.QuoteInvoice):
             with self._opened(name) as (_, wallet):
                 order = channel_order(Order(PaymentKind.INVOICE), wish.invoice, wallet.book.wallet.network)
@@ -270,6 +277,13 @@ class DeviceLightning:
             with open_wallet(ignore, self.datadir, known, party) as wallet:
                 party.leave()
                 yield client, wallet
+
+
+def _fitting(shown: payloads.LightningWalletShown, most_bytes: int) -> payloads.LightningWalletShown:
+    """Leave out the oldest payments until the overview fits. The wallet's own invoices always do."""
+    while shown.payments and len(encode(shown)) > most_bytes:
+        shown = replace(shown, payments=shown.payments[:-1])
+    return shown
 
 
 def _can_show(info: PaymentInfo, wish: payloads.AboutPayments) -> bool:

@@ -6,18 +6,20 @@ from dataclasses import replace
 
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.sources import source_bill, sourced_order, with_fetched
+from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.bills import Match
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.order import Order
 from assent._client.payments.plan import StalePlan
 from assent._client.state import SyncedWallet
-from cluster.protocol.inputs.sources import read_source
+from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
+from cluster.protocol.inputs.sources import Source, read_source
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.invoice_payloads import EqualPayment, PaySource, QuoteSource
 from taproot.invoices import read_invoice
 
-__all__ = ["confirmed_order", "fetched_order"]
+__all__ = ["check_not_a_name", "confirmed_order", "fetched_order"]
 
 
 def fetched_order(command: PaymentCommand, wish: QuoteSource) -> Order | EqualPayment:
@@ -29,7 +31,18 @@ def fetched_order(command: PaymentCommand, wish: QuoteSource) -> Order | EqualPa
     bill = source_bill(terms, source, wish.amount_msat)
     if (equal := _equal_payment(command.wallet, bill, wish.after)) is not None:
         return equal
+    check_not_a_name(command.wallet, source)
     return sourced_order(command, bill, source, wish.amount_msat, is_named=False, via=Via.CHANNEL)
+
+
+def check_not_a_name(wallet: SyncedWallet, source: Source) -> None:
+    """Raise UsageError if a device's user may mean a payee's name that only this client knows."""
+    if may_be_label(name := source.text):
+        labels = wallet.labels
+        named = ((at, label) for at, label in labels.of("addr").items() if "@" in label)
+        check_unlike(name, (label for at, label in named if label == name or not labels.is_own(at)))
+        if was_payee_name(wallet.book, name, source.id):
+            raise unclear_name(name, "was the name of a Bitcoin address in an earlier payment")
 
 
 def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Order:

@@ -19,6 +19,7 @@ from cluster.features.phone.device.typed import Typed
 from cluster.features.phone.device.wallet_acts import Form, ReadPayee
 from cluster.protocol.inputs.destinations import looks_like_payee, payee_name
 from cluster.protocol.inputs.forms import at_field, without_marks
+from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests.list_payloads import GetNames, NamesShown
 from taproot import address_to_script, script_to_address
@@ -68,11 +69,12 @@ class Payees:
     def resolved(self, act: Addressed) -> Addressed:
         """Return the act with an address in place of a payee's name. Raise UsageError unless exactly one has it."""
         name = payee_name(without_marks(act.to))
-        if not name or looks_like_payee(name) or is_link(name):  # or a label could redirect an address
-            return act
+        is_address = looks_like_payee(name)
+        if not name or is_link(name) or (is_address and not may_be_label(name)):
+            return act  # or a label could redirect an address
         with suppress(UsageError):
             source = Typed.payee(act.to, self.service.wallet(act.wallet).public.network).source
-            if source is None or source.lnurl is None or "." in source.lnurl.host:  # `ann@work` is a name
+            if source is None or not may_be_label(name):
                 return act
         try:
             self.fetch(act.wallet)
@@ -80,6 +82,10 @@ class Payees:
             if error.code != "upgrade-needed":
                 raise
         found = self.called(act.wallet, name)
+        if not found and (is_address or (may_be_label(name) and ":" in name)):  # `ann@work` is only a name
+            with at_field("to", problem="lightning"):
+                check_unlike(name, (payee.name for payee in self._known(act.wallet)))
+            return act
         with at_field("to"):
             if not found:
                 raise UsageError("this is neither an address nor a payee's name", code="unknown-payee")
@@ -99,7 +105,7 @@ class Payees:
 
     def called(self, wallet: str, name: str) -> dict[str, str]:
         """Return the addresses that are known by a name, ignoring case, each with its own spelling."""
-        named = (*self._paid(wallet), *self._named(wallet), *self._added(wallet))
+        named = self._known(wallet)
         return {
             payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
         }
@@ -107,6 +113,9 @@ class Payees:
     def fetch(self, wallet: str) -> None:
         """Ask the first device for its names."""
         self._names[wallet] = ask(self.service, wallet, GetNames(), NamesShown)
+
+    def _known(self, wallet: str) -> list[PayeeShown]:
+        return [*self._paid(wallet), *self._named(wallet), *self._added(wallet)]
 
     def _named(self, wallet: str) -> list[PayeeShown]:
         network, named = self.service.wallet(wallet).public.network, []

@@ -116,6 +116,19 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
     assert not app.act("read-payee", wallet="vault", to=MINER)["is_first"]
 
 
+def test_a_saved_name_comes_before_a_lightning_address(app):
+    def read(to):
+        return app.act("read-payee", wallet="vault", to=to)
+
+    name = "ann@work.example"
+    confirm(app, app.act("draft", **RENT, name=name))
+    assert read(name.title())["to"] == MINER and read(f"lightning:{name}")["is_source"]
+    assert app.act("draft", **{**RENT, "to": name, "amount": "5000 sat"})["payments"][0]["to"] == MINER
+    assert read("anne@work.example")["code"] == "ambiguous-payee"
+    confirm(app, app.act("draft", **{**RENT, "to": FRIEND}, name=name))
+    assert read(name)["code"] == "ambiguous-payee"
+
+
 def test_a_bump_only_raises_the_fee_of_what_this_phone_saw_signed(app):
     paid = confirm(app, app.act("draft", **{**RENT, "amount": "140000 sat"}))
     edits = {

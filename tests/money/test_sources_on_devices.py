@@ -5,19 +5,23 @@
 import dataclasses
 import threading
 import time
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from handset.sources import Handset, dashboard_of, settle
-from money.test_one_bill_one_payment import SATS, made, purse, times_paid  # noqa: F401
+from money.test_one_bill_one_payment import FEE, SATS, made, purse, times_paid  # noqa: F401
 from money.test_paying_sources import MSAT, link_of, payee, recover, server, shop  # noqa: F401
 from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.offers import Issuer, forged, key_of
 from worlds.pairings import raises_code
 
+from assent._client.payments.paging import page_of_payments
 from assent.events import ignore
 from assent.phone.lightning import InvoiceQuestion
 from assent.phone.tokens import Tokens
+from assent.phone.wallet_service import _MAX_RESULT_BYTES
 from assent.service.devices import DeviceRequests
 from cluster.errors import PeerError, UsageError
 from cluster.features.phone.device.typed import Typed
@@ -156,10 +160,23 @@ def test_only_one_half_of_a_link_is_paid(purse, shop, monkeypatch):
 
 
 def test_a_saved_name_with_an_at_sign_is_no_lightning_address(purse, monkeypatch):
-    monkeypatch.setattr("assent.ui.payees.Payees.called", lambda *_: {MINER: "ann@work"})
-    page = dashboard_of(purse, monkeypatch)
-    assert page("read-payee", wallet="vault", to="ann@work")["to"] == MINER
-    assert page("read-payee", wallet="vault", to="ann@work.example")["is_source"]
+    page = partial(dashboard_of(purse, monkeypatch), wallet="vault")
+    for name in ("ann@work", "ann@work.example"):
+        purse("label", MINER, name)
+        assert page("read-payee", to=name)["to"] == MINER
+    assert page("draft", to=name, amount=AMOUNT, rate="2")["payments"][0]["to"] == MINER
+    assert page("read-payee", to="anne@work.example")["code"] == "ambiguous-payee"
+    assert page("read-payee", to="bob@home")["code"] == "unknown-payee"
+    assert all(page("read-payee", to=to)["is_source"] for to in (f"lightning:{name}", "bob@home.example"))
+
+
+def test_the_first_device_asks_no_server_for_a_present_or_former_name(purse, phone, server):
+    purse("label", MINER, name := server.address)
+    assert quote(phone, name)["problem"] == "lightning"
+    purse("pay", name, AMOUNT, *FEE)
+    purse("label", MINER, "Ann")
+    assert (quote(phone, name)["code"], server.asked) == ("ambiguous-payee", [])
+    assert quote(phone, f"lightning:{name}")["spend"]
 
 
 def test_a_long_invoice_is_paid_and_listed(purse, opens, shop):
@@ -168,6 +185,19 @@ def test_a_long_invoice_is_paid_and_listed(purse, opens, shop):
     settle(purse)
     [shown] = listed(page)
     assert shown["preimage"] and len(shown["invoice"]) > 15_000
+
+
+def test_the_longest_lists_fit_one_relayed_answer(phone, shop, monkeypatch):
+    shop.terms = {"changes": {201: bytes(9_000)}}
+    pay(phone, quote(phone, shop.offer()))
+    monkeypatch.setattr(
+        "assent.phone.lightning.page_of_payments",
+        lambda wallet, most: SimpleNamespace(payments=page_of_payments(wallet, 1).payments * most),
+    )
+    assert len(listed(phone)) == 10
+    monkeypatch.setattr("assent.phone.lightning.stored_channel_wallets", lambda _: ["channels"] * 8)
+    shown = phone.service.answer("vault", phone.sent[-1])
+    assert len(encode(shown)) <= _MAX_RESULT_BYTES and all(wallet.payments for wallet in shown.wallets)
 
 
 @pytest.mark.parametrize("price", ["5.00 USD", "500 JPY", "0.500 KWD"])

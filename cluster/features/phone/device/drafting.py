@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from msgspec.structs import replace
+
 from cluster.admin.draft_facts import known_payees, needs_of
 from cluster.admin.draft_verbs import DraftWeighed
 from cluster.admin.facts import called
@@ -17,7 +19,9 @@ from cluster.features.phone.device.node import PhoneNode
 from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.person import PhonePerson
 from cluster.features.phone.device.typed import Typed
-from cluster.features.phone.device.wallet_acts import AboutDrafts, GetFees
+from cluster.features.phone.device.wallet_acts import AboutDrafts, Form, GetFees
+from cluster.protocol.inputs.forms import at_field, without_marks
+from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.requests.draft_checks import check_bump, check_cancel
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.subject import Subject
@@ -51,12 +55,14 @@ class Drafting(Drafts):
         """Answer an act. Asking for a draft voids the one before it, even if that fails."""
         if not isinstance(act, GetFees):
             self._offered = {}
+        if isinstance(act, Form):
+            act = replace(act, to=self._resolved(act.wallet, act.to))
         return await super().answer(act)
 
     async def read_payee(self, name: str, to: str) -> Facts:
         """Return what an address, link or invoice says. Its name and note are the payee's own words."""
         wallet = self._wallet(name)
-        typed = Typed.payee(to, wallet.public.network)
+        typed = Typed.payee(self._resolved(name, to), wallet.public.network)
         return typed.payee_facts(has_paid=self._has_paid(wallet, typed.script))
 
     async def payees(self, name: str) -> Facts:
@@ -64,6 +70,16 @@ class Drafting(Drafts):
         node, wallet_id = self.running, called(name, self.running.wallets).wallet_id
         profile = node.judge.profiles.profile_for(wallet_id) if isinstance(node, PhoneNode) else None
         return {"payees": known_payees(OwnPayments(self.journal, wallet_id).stored.payees, profile)}
+
+    def _resolved(self, wallet: str, to: str) -> str:
+        """Return the address that the owner saved as `name@host`, or else `to`. Raise UsageError if that is unclear."""
+        if may_be_label(typed := without_marks(to).strip()):
+            saved = OwnPayments(self.journal, self._wallet(wallet).wallet_id).stored.payees
+            if len(found := [at for at, name, _ in saved if name.casefold() == typed.casefold()]) == 1:
+                return found[0]
+            with at_field("to", problem="lightning"):
+                check_unlike(typed, (name for _, name, _ in saved))
+        return to
 
     def _wallet(self, name: str) -> Wallet:
         return called(name, self.running.wallets)

@@ -98,6 +98,8 @@ class InvoiceActs:
                 raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
             if error.code == "invalid-amount":  # its text has the payee's range
                 error.facts = {"field": "amount", "problem": "payee"}
+            if error.code == "ambiguous-payee":
+                error.facts = {"field": "to", "problem": "lightning"}
             raise
         self._plain_asks = 0
         if isinstance(found, payloads.EqualPayment):

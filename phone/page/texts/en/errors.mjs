@@ -18,6 +18,7 @@ export default {
   "error.request-closed": "This no longer waits for an answer.",
   "error.fingerprint-mismatch": "These are not the words of this change, so it may add somebody else's key. Nothing was approved. Compare them again, and refuse if they still differ.",
 
+  "error.ambiguous-payee.lightning": "This may be the name of a saved payee. Enter their Bitcoin address. For the Lightning address, write lightning: before it.",
   "error.invalid-address": "This is not a Bitcoin address that this wallet can pay. It may have a typo, or be for another network. Scan or paste it again.",
   "error.invalid-payment-link": "This payment link cannot be read. Ask the payee for the address.",
   "error.invalid-invoice": "This Lightning invoice cannot be paid from this wallet. Ask the payee for a new one.",
