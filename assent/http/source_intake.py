@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -32,6 +32,9 @@ _MOST_FETCHES, _MOST_OF_TOKEN, _MOST_OF_PAYEE = 64, 48, 8
 _TURN_S = 15.0
 """How long a request waits for one of those fetches to end."""
 
+_GROUP_S = 3.0
+"""How long an invoice waits for the others that its payee is sending, so that they share commitments."""
+
 
 class _Fetch(NamedTuple):
     payee: str
@@ -45,6 +48,7 @@ class SourceIntake:
         self._intake, self._desk_of = intake, desk_of
         self._shared, self._keys = Shared[Accepted](), set[str]()
         self._fetches, self._ended = Counter[Hashable](), asyncio.Event()
+        self._groups = Shared[None]()
 
     async def submit(
         self,
@@ -87,11 +91,19 @@ class SourceIntake:
             if isinstance(step := await look() if has_waited else step, Accepted):
                 return step
             try:
-                return await in_own_thread(step.run)
+                order = await in_own_thread(step.run)
             except ClusterError:
                 if isinstance(step := await look(), Accepted):  # a command has used the key meanwhile
                     return step
                 raise
+        await self._groups.get(step.payee, partial(self._await_others, step.payee))
+        return order
+
+    async def _await_others(self, payee: str) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_GROUP_S):
+                while self._fetches[payee]:
+                    await self._ended.wait()
 
     @asynccontextmanager
     async def _turn(self, token: TokenRecord, payee: str) -> AsyncIterator[bool]:

@@ -227,7 +227,24 @@ def test_a_server_cannot_choose_the_amount(api):
     assert (api.pay("a", amount_msat=None).error[1], api.server.invoices) == ("invalid-amount", [])
 
 
+def test_an_invoice_waits_for_its_payees_others_but_only_for_a_time(api, monkeypatch):
+    slow = api.stuck("a")
+    api.server.make_invoice = lambda msat: api.purse.cluster.peer_invoice(msat)[0]
+    monkeypatch.setattr(source_intake, "_GROUP_S", 0)
+    assert api.pay("b").status == 201
+
+    monkeypatch.setattr(source_intake, "_GROUP_S", PATIENCE_S)
+    with until_called(source_intake.SourceIntake, "_await_others"):
+        fetched = api.pool.submit(api.pay, "c")
+    assert api.pay("d", invoice=api.server.make_invoice(MSAT)).status == 201
+    assert {payment["key"] for payment in api.payments()} == {"b", "d"}
+    api.gate.set()
+    assert (slow.result().status, fetched.result().status) == (201, 201)
+    assert api.settle() == ["confirmed"] * 4
+
+
 def test_the_members_and_no_stored_report_decide_about_a_freeze(api):
+    """This test comes last, since the module's cluster stays frozen."""
     cluster = api.purse.cluster
     assert api.pay("a").status == 201 and api.settle() == ["confirmed"]
     for node in cluster.roster.nodes:
