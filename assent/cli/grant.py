@@ -119,11 +119,7 @@ def grant_make(
     datadir = call.locate()
     script, offer = read_grant_payee(payee, Network(datadir.network), "--to", wall_ms(), payments)
     wallet_id = wallet_for_grant(datadir, wallet, script)
-    end_ms = (
-        until_ms(until or "", "--until") if life is None else wall_ms() + 1000 * duration_s(life, "--for")
-    )
-    if life is not None and end_ms > wall_ms() + MAX_AHEAD_MS:
-        raise UsageError("--for: a grant lasts at most three years", code="invalid-duration")
+    end_ms = until_ms(until or "", "--until") if life is None else _end_ms(life)
     sum_sats, price = converted_sats(total, "--sum", call.locate("client"))
     check_grant_sum(offer, sum_sats, "--sum")
     to = f"offer:{offer_of(script).hex()}, fees included" if offer_of(script) else payee
@@ -146,6 +142,16 @@ def grant_make(
         must_sign=must_sign,
     )
     made = make_grant(datadir, body, partial(unlock_node, call))
+    _report_made(call, made, None if price is None else sum_sats)
+
+
+def _end_ms(life: str) -> int:
+    if (life_ms := 1000 * duration_s(life, "--for")) > MAX_AHEAD_MS:
+        raise UsageError("--for: a grant lasts at most three years", code="invalid-duration")
+    return wall_ms() + life_ms
+
+
+def _report_made(call: Call, made: GrantShown, converted: int | None) -> None:
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk(
             "this node's fraction of the grant rounds down to nothing; name a node with --must-sign",
@@ -154,8 +160,8 @@ def grant_make(
     outlook = _outlooks(call, [made]).get(made.id)
     if outlook is not None:
         _explain(call.output, outlook)
-    if price is not None:
-        call.output.talk(f"  on another computer, write --sum {sum_sats}sat")
+    if converted is not None:
+        call.output.talk(f"  on another computer, write --sum {converted}sat")
     call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
 
 
