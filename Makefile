@@ -125,15 +125,30 @@ peers-ci: $(CHAIN)
 	@tests/peers/lnd/build
 	@if command -v cargo > /dev/null; then tests/peers/txoo/build; else echo "no cargo: txoo is not built" >&2; fi
 
-# The library of the tests' Lightning address. It needs Python 3.12 or older, and cannot be imported with bitstring 5.
-$(PEERS)/lnurl/ready: | $(READY)
-	@$(PY) -m venv --clear "$(@D)"
-	@if $(PY) -c 'import sys; sys.exit(sys.version_info >= (3, 13))'; then \
-		"$(@D)/bin/python" -m pip install --quiet --disable-pip-version-check --no-input \
-		"lnurl == 2.0.2" "bitstring < 5" && touch "$@"; else echo "Python 3.13: lnurl is not installed" >&2; fi
+# Other people's Lightning apps. They need Python 3.12 or older, and their `bolt11` cannot be imported with bitstring 5.
+PACKAGES_lnurl  := "lnurl == 2.0.2"
+PACKAGES_apps   := "l402-requests == 0.9.0" "pymacaroons == 0.13.0" "nostr-sdk == 0.45.1"
+PACKAGES_lnbits := "lnbits == 1.6.2"
+APPS := $(foreach name,lnurl apps lnbits,$(PEERS)/$(name)/ready)
 
-# And LDK, which takes minutes too, and whose tests only TIER=all and TIER=soak run.
-peers: peers-ci $(PEERS)/lnurl/ready
+$(APPS): $(PEERS)/%/ready: | $(READY)
+	@$(PY) -m venv --clear --without-pip "$(@D)"
+	@if $(PY) -c 'import sys; sys.exit(sys.version_info >= (3, 13))'; then \
+		.venv/bin/uv pip install --quiet --python "$(@D)" $(PACKAGES_$*) "bitstring < 5" && touch "$@"; \
+		else echo "Python 3.13: not installed:" $(PACKAGES_$*) >&2; fi
+
+$(PEERS)/alby/ready:
+	@if command -v npm > /dev/null; then \
+		npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix "$(@D)" \
+		@getalby/sdk@8.0.3 ws@8.18.3 && touch "$@"; else echo "no npm: Alby's SDK is not installed" >&2; fi
+
+# Installing Debian's Caddy would start a service that listens on every address, so it is only unpacked.
+build/caddy/usr/bin/caddy:
+	@mkdir -p build/caddy && cd build/caddy && apt-get -qq download caddy && dpkg-deb -x caddy_*.deb . && rm caddy_*.deb
+
+# And LDK, which takes minutes too. Only TIER=all and TIER=soak run its tests, and those of the apps.
+peers: peers-ci $(APPS) $(PEERS)/alby/ready
+	@command -v caddy > /dev/null || $(MAKE) --silent build/caddy/usr/bin/caddy || echo "no Caddy: its tests are skipped" >&2
 	@if command -v cargo > /dev/null; then tests/peers/ldk/build; else echo "no cargo: LDK is not built" >&2; fi
 
 # Drives Debian's chromium for the tests of the phone's page; without it they are skipped.

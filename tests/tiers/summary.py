@@ -21,6 +21,8 @@ INPUTS = {
     "lnd": r"needs lnd",
     "LDK": r"needs LDK",
     "lnurl": r"needs the lnurl",
+    "Lightning apps": r"needs the Lightning apps",
+    "Caddy": r"needs Caddy",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",
