@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import urlsplit
 
+from assent._client.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
 from assent._client.values import duration_s
 from cluster.errors import UsageError
 from cluster.io.settings.reading import read_settings_text
@@ -20,8 +19,7 @@ from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_at
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import check_private_file
-from cluster.process.gateway_config import listening
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, nearest, need_items, need_text
+from policy.profile.tree import Fields, Node, ProfileError, Scalar, nearest, need_items, need_text
 
 __all__ = [
     "SECRET_PREFIX",
@@ -37,7 +35,6 @@ __all__ = [
     "service_file",
 ]
 
-_T = TypeVar("_T")
 
 SECRET_PREFIX = "whsec_"  # noqa: S105 -- not a secret
 
@@ -50,10 +47,8 @@ _MAX_BATCH_SIZE = 2_000
 _MAX_BATCH_EVERY_S = 12 * 3600
 """A queued payment expires after 24 hours, and approvers need some of that time."""
 _MAX_REQUESTS_PER_SECOND = 100_000
-_MAX_ENTRIES = 16
 _MIN_SECRET_BYTES = 24
 
-_LISTEN = "write a port, or an IP address of this machine and a port, like 127.0.0.1:8733"
 _URL = "write a URL like https://shop.example/hooks, without a user name, spaces or #"
 _SECRET = (
     f"write {SECRET_PREFIX} and at least {_MIN_SECRET_BYTES} random bytes in base64; "
@@ -171,51 +166,18 @@ def _safe_text(text: str) -> str:
 
 def _service(tree: Node) -> ServiceConfig:
     fields, defaults = Fields(tree, _KEYS), ServiceConfig()
-    webhooks = _entries(fields.get("webhooks"), _webhook, "write a list of entries with `url` and `secret`")
-    notify = _entries(fields.get("notify"), _notify, "write a list of entries with `command` or `ntfy`")
-    _check_distinct(fields, "webhooks", [webhook.url for webhook in webhooks])
-    _check_distinct(fields, "notify", [entry.ntfy or entry.command for entry in notify])
+    webhooks = entries_of(fields.get("webhooks"), _webhook, "write a list of entries with `url` and `secret`")
+    notify = entries_of(fields.get("notify"), _notify, "write a list of entries with `command` or `ntfy`")
+    # What has been delivered is stored by destination.
+    check_distinct(fields, "webhooks", [webhook.url for webhook in webhooks])
+    check_distinct(fields, "notify", [entry.ntfy or entry.command for entry in notify])
     return ServiceConfig(
         http=_http(fields.get("http")),
         webhooks=webhooks,
         notify=notify,
         batch_every_s=_batch_every(fields.get("batch_every")) or defaults.batch_every_s,
-        batch_size=_number(fields.get("batch_size"), _MAX_BATCH_SIZE) or defaults.batch_size,
+        batch_size=number_of(fields.get("batch_size"), _MAX_BATCH_SIZE) or defaults.batch_size,
     )
-
-
-def _entries(node: Node | None, parse: Callable[[Node], _T], hint: str) -> tuple[_T, ...]:
-    if node is None or (isinstance(node, Sequence) and not node.items):
-        return ()
-    items = need_items(node, hint)
-    if len(items) > _MAX_ENTRIES:
-        raise ProfileError(node.line, node.path, f"has more than {_MAX_ENTRIES} entries; remove some")
-    return tuple(map(parse, items))
-
-
-def _check_distinct(fields: Fields, key: str, destinations: list[object]) -> None:
-    """Refuse a repeated destination, because what has been delivered is stored by destination."""
-    node = fields.get(key)
-    for index, item in enumerate(node.items if isinstance(node, Sequence) else ()):
-        if (first := destinations.index(destinations[index])) < index:
-            raise ProfileError(item.line, item.path, f"is there already, as entry {first + 1}; edit that one")
-
-
-def _number(node: Node | None, highest: int) -> int | None:
-    if node is None:
-        return None
-    if not isinstance(node, Scalar) or type(node.value) is not int or not 1 <= node.value <= highest:
-        raise ProfileError(node.line, node.path, f"write a number from 1 to {highest}")
-    return node.value
-
-
-def _flag(fields: Fields, key: str, *, default: bool) -> bool:
-    node = fields.get(key)
-    if node is None:
-        return default
-    if not isinstance(node, Scalar) or not isinstance(node.value, bool):
-        raise ProfileError(node.line, node.path, "write true or false")
-    return node.value
 
 
 def _batch_every(node: Node | None) -> int | None:
@@ -238,24 +200,18 @@ def _http(node: Node | None) -> HttpConfig | None:
     if isinstance(node, Scalar):
         if isinstance(node.value, bool):
             return defaults if node.value else None
-        return _with_tls_if_exposed(node, HttpConfig(*_address(node)))
+        return _with_tls_if_exposed(node, HttpConfig(*address_of(node)))
     fields = Fields(node, _HTTP_KEYS)
-    listen, rate = fields.get("listen"), _number(fields.get("requests_per_second"), _MAX_REQUESTS_PER_SECOND)
-    host, port = (defaults.host, defaults.port) if listen is None else _address(listen)
+    listen, rate = (
+        fields.get("listen"),
+        number_of(fields.get("requests_per_second"), _MAX_REQUESTS_PER_SECOND),
+    )
+    host, port = (defaults.host, defaults.port) if listen is None else address_of(listen)
     certificate, key = file_at(fields, "certificate"), file_at(fields, "key")
     if (certificate is None) != (key is None):
         raise ProfileError(node.line, node.path, "set both `certificate` and `key`, or neither")
     http = HttpConfig(host, port, certificate, key, rate or defaults.requests_per_second)
     return _with_tls_if_exposed(listen or node, http)
-
-
-def _address(node: Node) -> tuple[str, int]:
-    is_port = isinstance(node, Scalar) and type(node.value) is int
-    text = str(node.value) if isinstance(node, Scalar) and is_port else need_text(node, _LISTEN)
-    try:
-        return listening(f"{HttpConfig().host}:{text}" if text.isdigit() else text)
-    except UsageError:
-        raise ProfileError(node.line, node.path, _LISTEN) from None
 
 
 def _with_tls_if_exposed(node: Node, http: HttpConfig) -> HttpConfig:
@@ -297,7 +253,7 @@ def _url(fields: Fields, key: str) -> Url:
     is_well_formed = re.fullmatch(r"[!\"$-~]+", text) and re.fullmatch(r"[a-z0-9._:-]+", host)
     if not is_well_formed or parts.scheme not in ("http", "https") or "@" in parts.netloc or port == 0:
         raise wrong_at(fields, key, _URL)
-    is_tls, allows_plain = parts.scheme == "https", _flag(fields, "allow_plain_http", default=False)
+    is_tls, allows_plain = parts.scheme == "https", flag_at(fields, "allow_plain_http", default=False)
     if not (is_tls or allows_plain or is_loopback(host) or host.endswith(".onion")):
         raise wrong_at(
             fields,
@@ -341,7 +297,7 @@ def _notify(node: Node) -> NotifyConfig:
     if (command is None) == (fields.get("ntfy") is None):
         raise ProfileError(node.line, node.path, "set either `command` or `ntfy`")
     if command is None:
-        amounts = _flag(fields, "amounts", default=True)
+        amounts = flag_at(fields, "amounts", default=True)
         return NotifyConfig(ntfy=_topic(fields), token=_token(fields), amounts=amounts, only=_filter(fields))
     for key in ("token", "amounts", "allow_plain_http"):
         if fields.get(key) is not None:

@@ -1,0 +1,63 @@
+"""Parses the kinds of value that several sections of service.yaml have. No error repeats a value."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from cluster.errors import UsageError
+from cluster.process.gateway_config import listening
+from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_items, need_text
+
+__all__ = ["address_of", "check_distinct", "entries_of", "flag_at", "number_of"]
+
+_T = TypeVar("_T")
+_MAX_ENTRIES = 16
+_LISTEN = "write a port, or an IP address of this machine and a port, like 127.0.0.1:8733"
+
+
+def entries_of(node: Node | None, parse: Callable[[Node], _T], hint: str) -> tuple[_T, ...]:
+    """Parse each entry of an optional list."""
+    if node is None or (isinstance(node, Sequence) and not node.items):
+        return ()
+    items = need_items(node, hint)
+    if len(items) > _MAX_ENTRIES:
+        raise ProfileError(node.line, node.path, f"has more than {_MAX_ENTRIES} entries; remove some")
+    return tuple(map(parse, items))
+
+
+def check_distinct(fields: Fields, key: str, names: list[object]) -> None:
+    """Refuse an entry of the list `key` that has the name of an earlier one."""
+    node = fields.get(key)
+    for index, item in enumerate(node.items if isinstance(node, Sequence) else ()):
+        if (first := names.index(names[index])) < index:
+            raise ProfileError(item.line, item.path, f"is there already, as entry {first + 1}; edit that one")
+
+
+def number_of(node: Node | None, highest: int) -> int | None:
+    """Parse an optional number from 1 to `highest`."""
+    if node is None:
+        return None
+    if not isinstance(node, Scalar) or type(node.value) is not int or not 1 <= node.value <= highest:
+        raise ProfileError(node.line, node.path, f"write a number from 1 to {highest}")
+    return node.value
+
+
+def flag_at(fields: Fields, key: str, *, default: bool) -> bool:
+    """Parse an optional true or false."""
+    node = fields.get(key)
+    if node is None:
+        return default
+    if not isinstance(node, Scalar) or not isinstance(node.value, bool):
+        raise ProfileError(node.line, node.path, "write true or false")
+    return node.value
+
+
+def address_of(node: Node) -> tuple[str, int]:
+    """Parse an IP address with a port, or a port on loopback."""
+    is_port = isinstance(node, Scalar) and type(node.value) is int
+    text = str(node.value) if isinstance(node, Scalar) and is_port else need_text(node, _LISTEN)
+    try:
+        return listening(f"127.0.0.1:{text}" if text.isdigit() else text)
+    except UsageError:
+        raise ProfileError(node.line, node.path, _LISTEN) from None
