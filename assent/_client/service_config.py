@@ -9,6 +9,7 @@ import base64
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from assent._client.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
@@ -20,6 +21,9 @@ from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_a
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, nearest, need_items, need_text
+
+if TYPE_CHECKING:
+    from assent._client.public_config import PublicConfig
 
 __all__ = [
     "SECRET_PREFIX",
@@ -38,7 +42,7 @@ __all__ = [
 
 SECRET_PREFIX = "whsec_"  # noqa: S105 -- not a secret
 
-_KEYS = ("http", "batch_every", "batch_size", "webhooks", "notify")
+_KEYS = ("http", "public", "batch_every", "batch_size", "webhooks", "notify")
 _HTTP_KEYS = ("listen", "certificate", "key", "requests_per_second")
 _WEBHOOK_KEYS = ("url", "secret", "events", "wallets", "allow_plain_http")
 _NOTIFY_KEYS = ("command", "ntfy", "token", "amounts", "events", "wallets", "allow_plain_http")
@@ -115,6 +119,7 @@ class ServiceConfig:
     notify: tuple[NotifyConfig, ...] = ()
     batch_every_s: int = 60
     batch_size: int = 100
+    public: PublicConfig | None = None
 
 
 def service_file(datadir: DataDir) -> Path:
@@ -171,8 +176,12 @@ def _service(tree: Node) -> ServiceConfig:
     # What has been delivered is stored by destination.
     check_distinct(fields, "webhooks", [webhook.url for webhook in webhooks])
     check_distinct(fields, "notify", [entry.ntfy or entry.command for entry in notify])
+    http, public = _http(fields.get("http")), _public(fields.get("public"))
+    if http and public and http.port == public.port:
+        raise wrong_at(fields, "public", "has the port of the private HTTP API; choose another `listen`")
     return ServiceConfig(
-        http=_http(fields.get("http")),
+        http=http,
+        public=public,
         webhooks=webhooks,
         notify=notify,
         batch_every_s=_batch_every(fields.get("batch_every")) or defaults.batch_every_s,
@@ -212,6 +221,14 @@ def _http(node: Node | None) -> HttpConfig | None:
         raise ProfileError(node.line, node.path, "set both `certificate` and `key`, or neither")
     http = HttpConfig(host, port, certificate, key, rate or defaults.requests_per_second)
     return _with_tls_if_exposed(listen or node, http)
+
+
+def _public(node: Node | None) -> PublicConfig | None:
+    if node is None:
+        return None
+    from assent._client.public_config import parse_public
+
+    return parse_public(node)
 
 
 def _with_tls_if_exposed(node: Node, http: HttpConfig) -> HttpConfig:

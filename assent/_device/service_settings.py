@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec import Struct
 
+from assent._client.public_config import PublicConfig
 from assent._client.service_config import (
     SECRET_PREFIX,
     HttpConfig,
@@ -83,10 +84,16 @@ class ServiceSettings(Struct, frozen=True):
     notify: tuple[Receiver, ...]
     restart_needed: bool
     secret: str | None
+    public: PublicConfig | None = None
 
 
 def configure_service(
-    datadir: DataDir, *, http: str | None = None, webhook: str | None = None, batch_every: str | None = None
+    datadir: DataDir,
+    *,
+    http: str | None = None,
+    webhook: str | None = None,
+    batch_every: str | None = None,
+    public: str | None = None,
 ) -> ServiceSettings:
     """Make the given changes to a client's service.yaml, all or none, and return its settings.
 
@@ -95,6 +102,7 @@ def configure_service(
         http: the address or port for the HTTP API. "" turns it on, and keeps any address that it has.
         webhook: the URL of an endpoint to add, with a new secret.
         batch_every: a duration with its unit.
+        public: the URL at which a reverse proxy serves the public listener.
 
     Raises:
         ConfigError: the file is invalid, or the directory is not a client's.
@@ -109,6 +117,8 @@ def configure_service(
     secret = None
     if http is not None:
         edits["http"] = partial(_with_http, address=http)
+    if public is not None:
+        edits["public"] = partial(_with_public, url=_scalar(public))
     if batch_every is not None:
         edits["batch_every"] = partial(with_value, keys=["batch_every"], value=_scalar(batch_every))
     if webhook is not None:
@@ -161,6 +171,12 @@ def _with_http(text: str, address: str) -> str:
     return text if parse_service_config(text, "").http else with_value(text, ["http"], "true")
 
 
+def _with_public(text: str, url: str) -> str:
+    if is_mapping_at(text, "public"):
+        return with_value(text, ["public", "url"], url)
+    return with_value(text, ["public"], f"{{url: {url}}}")
+
+
 def _scalar(text: str) -> str:
     return f'"{quoted(text)}"'
 
@@ -180,6 +196,7 @@ def _settings(datadir: DataDir, secret: str | None) -> ServiceSettings:
         notify=tuple(_notified(number, entry) for number, entry in enumerate(config.notify, 1)),
         restart_needed=needs_restart(datadir),
         secret=secret,
+        public=config.public,
     )
 
 

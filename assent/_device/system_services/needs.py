@@ -63,7 +63,7 @@ def device_needs(datadir: DataDir) -> Needs:
         command=_command(datadir, *_KINDS[kind]),
         writable=(datadir.root, *(folder for config in configs.values() for folder in _outputs(config))),
         readable=(*_installation(), *files),
-        ports=(*ports, *([service.http.port] if service.http else [])),
+        ports=(*ports, *(part.port for part in (service.http, service.public) if part)),
     )
 
 
