@@ -39,6 +39,10 @@ CREATE INDEX IF NOT EXISTS channel_payment_open ON channel_payment (stage, token
 CREATE INDEX IF NOT EXISTS channel_payment_due ON channel_payment (deadline_ms) WHERE stage = 2;
 CREATE INDEX IF NOT EXISTS channel_payment_refused ON channel_payment (refused_ms) WHERE refused_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS channel_payment_unreported ON channel_payment (number) WHERE NOT is_reported;
+CREATE TABLE IF NOT EXISTS app_token (token BLOB PRIMARY KEY) STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS app_charge (payment BLOB PRIMARY KEY, token BLOB, msat INTEGER, at_ms INTEGER,
+    ended_ms INTEGER) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS app_charge_ended ON app_charge (token, ended_ms, msat);
 CREATE TABLE IF NOT EXISTS own_invoice (number INTEGER PRIMARY KEY, hash BLOB UNIQUE, key TEXT, expires_ms INTEGER,
     body BLOB, paid BLOB, moved_ms INTEGER, is_watched INTEGER DEFAULT 1, is_reported INTEGER DEFAULT 1) STRICT;
 CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
@@ -153,6 +157,10 @@ def _index_order(db: Connection, entry: ChannelOrderRecord, body: bytes) -> None
         " VALUES (?, ?, ?, 2, ?, ?)",
         (row[0], entry.payment, entry.token, decode(row[1], PaymentRecord).deadline_ms, body),
     )
+    db.execute(
+        "INSERT OR IGNORE INTO app_charge SELECT ?, token, ?, ?, NULL FROM app_token WHERE token = ?",
+        (entry.payment, entry.amount_msat + entry.max_fee_msat, entry.at_ms, entry.token),
+    )
     db.execute("UPDATE payment_record SET is_closed = 1, is_restored = 0 WHERE id = ?", (entry.payment,))
 
 
@@ -177,6 +185,11 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
     )
     if has_ended and (entry.preimage or not entry.sent_msat):
         db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 0, ?)", (entry.at_ms, entry.request_id))
+    if changed.rowcount and entry.sent_msat:
+        db.execute(
+            "UPDATE app_charge SET msat = ?, ended_ms = coalesce(ended_ms, max(at_ms, ?)) WHERE payment = ?",
+            (entry.sent_msat, entry.at_ms, entry.payment),
+        )
     if changed.rowcount and moved_ms is not None:
         db.execute(
             "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from assent._client.payment_state.channel_tables import open_of_token
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.payments import (
     AttemptRecord,
     PaymentRecord,
@@ -184,6 +185,8 @@ def note_stopped(db: Connection, entry: StopRecord, body: bytes) -> None:
 def index_token(db: Connection, entry: TokenRecord) -> None:
     """Store a token's limit. A second record with its id changes nothing."""
     db.execute("INSERT OR IGNORE INTO payment_token VALUES (?, ?, 0)", (entry.id, entry.max_unsigned))
+    if TOKEN_APP.get(entry):
+        db.execute("INSERT OR IGNORE INTO app_token VALUES (?)", (entry.id,))
 
 
 def withdraw_revoked(db: Connection, entry: TokenRevokedRecord) -> list[StopRecord]:

@@ -6,7 +6,7 @@ import os
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from assent._client.held_programs import check_not_held
@@ -26,12 +26,14 @@ from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
+from assent._client.tokens.daily_sum import left_today_msat
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import IntentRecord, PaymentRecord, QueuedRecord
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.tokens import Scope, TokenRecord
 from policy.profile.wording import sats
 from taproot import CHANGE, WalletPath
 from taproot.build import least_sats
@@ -79,11 +81,13 @@ class ChannelIntake:
         check_wallet: checks that the wallet can have channels.
         repeated: returns the payment that the order repeats, or None.
         records: returns a new payment and all its records, given the id of the token that asks or empty bytes.
+        fee_cap_msat: returns the most that routing may cost for the order.
     """
 
     check_wallet: Callable[[SyncedWallet], None]
     repeated: Callable[[AllWallets, Order], Earlier | None]
     records: Callable[[AllWallets, Authority, Order, bytes], tuple[PaymentRecord, list[Body]]]
+    fee_cap_msat: Callable[[Order], int]
 
 
 def accept(
@@ -179,6 +183,7 @@ class _Intake:
         self._channels = channels
         self._records: list[Body] = []
         self._queued = Counter[bytes]()
+        self._left_msat: dict[bytes, int] = {}
         self._owed_sats = 0
         self._keys: set[str | None] = set()
         self._has_retry = False
@@ -206,6 +211,12 @@ class _Intake:
         if token is not None:
             _check_not_revoked(self._wallet, token)
             check_not_held(self._client_wallets, self._wallet.ledger.wallet_id)
+            may_pay = Scope.PAY in token.scopes and token.wallet_id == self._wallet.ledger.wallet_id
+            if TOKEN_APP.get(token) and not (may_pay and order.invoice):
+                raise Refused(
+                    "a connection needs the scope pay, and pays only through the channels of its own wallet",
+                    code="not-for-connection",
+                )
         if order.invoice is not None or order.source_name:
             self._need_channels().check_wallet(self._wallet)
         self._check_retried(order, token)
@@ -246,13 +257,28 @@ class _Intake:
         if token is not None:
             self.check_token(token, None)
         token_id = b"" if token is None else token.id
+        if app := TOKEN_APP.get(token) if token else None:
+            order = replace(order, max_fee_msat=min(channels.fee_cap_msat(order), 1000 * app[2]))
         payment, records = channels.records(self._wallets, self._authority, order, token_id)
+        if token and app and order.invoice:
+            self._charge(token, order.invoice.amount_msat + channels.fee_cap_msat(order))
         self._records += records
         self._hashes.add(order.reference)
         self._has_channel_payment = True
         self._queued[token_id] += 1
         self._keys.add(order.key)
         return payment.id, True
+
+    def _charge(self, token: TokenRecord, msat: int) -> None:
+        if token.id not in self._left_msat:
+            self._left_msat[token.id] = left_today_msat(self._wallet.ledger, token)
+        if msat > (left_msat := self._left_msat[token.id]):
+            raise Refused(
+                f"this payment needs {-(-msat // 1000):,} sat with its fee cap, but {left_msat // 1000:,} sat is left "
+                "of the connection's daily sum; wait, or create a connection with a higher sum",
+                code="daily-sum-exceeded",
+            )
+        self._left_msat[token.id] -= msat
 
     def _need_channels(self) -> ChannelIntake:
         if self._channels is None:

@@ -30,11 +30,11 @@ from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
+from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_APP, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
 from cluster.protocol.requests.instructions import is_instruction, sign_instruction
-from curve import tagged_hash
+from curve import SecretScalar, tagged_hash
 
 __all__ = [
     "MAX_QUEUED",
@@ -59,6 +59,7 @@ _HIGHEST_LIMIT = 1_000_000
 _LONGEST_LIFE_S = 3_650 * 86_400
 _ID_BYTES = 16
 _TEXT = re.compile(r"assent_([0-9a-f]{32})_([0-9a-f]{64})")
+_LINK = re.compile(r"nostr\+walletconnect:.*[?&]secret=(?!0{16}|f{16})([0-9a-f]{64})")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 _ID_PREFIX = re.compile(r"[0-9a-f]{8,32}")
 
@@ -126,15 +127,20 @@ def check_token_order(party: Party, order: TokenOrder) -> bytes:
     return wallet_of(wallets_of_client(party), order.wallet).charter.wallet_id if order.wallet else b""
 
 
-def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewToken:
-    """Store a new token, and return it. The client's data directory is locked when this returns."""
+def create_token(
+    party: Party, keys: ConnectionKeys, order: TokenOrder, app: tuple[bytes, int, int] | None = None
+) -> NewToken:
+    """Store a new token, and return it. The client's data directory is locked when this returns.
+
+    With `app` it is a connection, which no text authenticates.
+    """
     wallet_id = check_token_order(party, order)
     token_id, secret = os.urandom(_ID_BYTES), os.urandom(32)
     unsigned = TokenRecord(
         _now_ms(),
         id=token_id,
         name=order.name,
-        secret_hash=_secret_hash(token_id, secret),
+        secret_hash=bytes(32) if app else _secret_hash(token_id, secret),
         scopes=tuple(scope for scope in Scope if scope in order.scopes),
         wallet_id=wallet_id,
         max_unsigned=order.max_unsigned,
@@ -144,16 +150,20 @@ def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewTo
     unsigned = TOKEN_MAX_UNPAID.put(unsigned, order.max_unpaid or 0, [TAIL_REVISION])
     if order.life_s is not None:
         unsigned = TOKEN_EXPIRES.put(unsigned, unsigned.at_ms + order.life_s * 1000, [TAIL_REVISION])
-    record = _signed(party, keys, unsigned)
+    record = _signed(party, keys, TOKEN_APP.put(unsigned, app, [TAIL_REVISION]) if app else unsigned)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
     return NewToken(record, f"assent_{token_id.hex()}_{secret.hex()}")
 
 
 def reissue_tokens(party: Party, keys: ConnectionKeys) -> None:
-    """Sign a stopped client's valid tokens with the keys that it is about to take. This can be repeated."""
-    valid = (token.record for token in read_tokens(party) if token.revoked_ms is None)
-    party.append_records(*[_signed(party, keys, record) for record in valid])
+    """Sign a stopped client's valid tokens with the keys that it is about to take. This can be repeated.
+
+    Connections are revoked, because their links name a key of the old seed.
+    """
+    valid = [token.record for token in read_tokens(party) if token.revoked_ms is None]
+    ended = [TokenRevokedRecord(_now_ms(), record.id) for record in valid if TOKEN_APP.get(record)]
+    party.append_records(*[_signed(party, keys, record) for record in valid], *ended)
 
 
 def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
@@ -269,7 +279,10 @@ def _valid(token: StoredToken) -> TokenRecord:
 def _find(tokens: list[StoredToken], name: str) -> StoredToken:
     if whole := _TEXT.fullmatch(name):  # whoever finds a leaked token may have nothing else
         name = whole[1]
-    if _ID_PREFIX.fullmatch(name):
+    if link := _LINK.match(name):
+        app_key = SecretScalar.from_bytes(bytes.fromhex(link[1])).point().xonly()
+        matches = [token for token in tokens if app_key in (TOKEN_APP.get(token.record) or ())]
+    elif _ID_PREFIX.fullmatch(name):
         matches = [token for token in tokens if token.record.id.hex().startswith(name)]
     else:
         named = [token for token in tokens if token.record.name == name]

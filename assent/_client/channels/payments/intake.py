@@ -114,5 +114,5 @@ def channel_records(
     return payment, [payment, authority.sign(payment, ordered), *order.link_records(payment)]
 
 
-CHANNEL_INTAKE = ChannelIntake(check_channel_wallet, repeated_payment, channel_records)
+CHANNEL_INTAKE = ChannelIntake(check_channel_wallet, repeated_payment, channel_records, fee_cap_msat)
 """What a caller of `accept` passes if its orders may go through channels."""
