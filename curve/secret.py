@@ -219,11 +219,18 @@ class SecretScalar:
         Raises:
             ValueError: `point` is infinity.
         """
+        return Point.from_bytes(self._times(point))
+
+    def ecdh_x(self, point: Point) -> bytes:
+        """Return the x coordinate of self · point, in constant time, as a cipher's key. It cannot be wiped."""
+        return self._times(point)[1:]
+
+    def _times(self, point: Point) -> bytes:
         if point.is_infinity:
             raise ValueError("no shared secret with infinity")
         x, y = ffi.new(BYTES32), ffi.new(BYTES32)
         require(lib.secp256k1_ecdh(context, x, point._key, self._live(), _unhashed, y))
-        return Point.from_bytes(bytes((2 + (y[31] & 1),)) + ffi.buffer(x)[:])
+        return bytes((2 + (y[31] & 1),)) + bytes(ffi.buffer(x))
 
     def expose(self) -> bytes:
         """Return the secret as 32 ordinary bytes, which cannot be wiped. Use only to encrypt, publish or test it."""

@@ -156,6 +156,19 @@ class Connection(H11Protocol):
                 self._socket.shutdown(socket.SHUT_RDWR)
         self._note_closed()
 
+    def upgrade(self) -> tuple[asyncio.StreamReader, asyncio.Transport]:
+        """Hand the socket to the current request, which must bound and close it. Reading starts with that request."""
+        reader = asyncio.StreamReader()
+        headers = b"".join(b"%s: %s\r\n" % header for header in self.headers)
+        reader.feed_data(b"%s / HTTP/1.1\r\n%s\r\n" % (self.scope["method"].encode(), headers))
+        self.transport.set_protocol(protocol := asyncio.StreamReaderProtocol(reader))
+        protocol.connection_made(self.transport)
+        self.flow.resume_reading()
+        self.cycle.disconnected = True
+        self.connections.discard(self)
+        self._note_closed()
+        return reader, self.transport
+
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         """Start the deadline for the first request."""
         super().connection_made(transport)
