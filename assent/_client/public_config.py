@@ -12,7 +12,7 @@ from assent._client.values import duration_s
 from cluster.errors import UsageError
 from cluster.io.state_store.config import is_loopback, text_at, wrong_at
 from cluster.protocol.inputs.amounts import amount_sats
-from policy.profile.tree import Fields, Node, need_text
+from policy.profile.tree import Fields, Node, ProfileError, need_text
 
 __all__ = ["OwnAddress", "Price", "PublicConfig", "parse_public"]
 
@@ -82,7 +82,7 @@ def parse_public(node: Node) -> PublicConfig:
     check_distinct(fields, "paywall", [price.path.lower() for price in prices])
     check_distinct(fields, "addresses", [address.name for address in addresses])
     wallet = text_at(fields, "wallet", "write the name of a channel wallet")
-    rate = number_of(fields.get("invoices_per_second"), 100_000) or 20
+    rate = number_of(fields.get("invoices_per_second"), 100_000, lowest=10) or 20
     return PublicConfig(url.rstrip("/"), host, port, wallet, rate, prices, addresses)
 
 
@@ -100,7 +100,9 @@ def _address(node: Node, least_sats: int) -> OwnAddress:
     name = _matching(fields, "name", r"[a-z0-9_][a-z0-9._-]{0,63}", hint)
     least, most = _sats(fields, "min", _TINY_SATS, least_sats), _sats(fields, "max", 1_000_000, least_sats)
     if least > most:
-        raise wrong_at(fields, "max", f"`min` is {least:,} sat and `max` only {most:,} sat; raise `max`")
+        raise ProfileError(
+            node.line, node.path, f"`min` is {least:,} sat and `max` only {most:,} sat; raise `max`"
+        )
     hint = "write one line of up to 200 characters"
     description = text_at(fields, "description", hint) or f"Payment to {name}"
     if len(description) > 200 or not description.isprintable():

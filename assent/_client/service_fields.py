@@ -34,12 +34,12 @@ def check_distinct(fields: Fields, key: str, names: list[object]) -> None:
             raise ProfileError(item.line, item.path, f"is there already, as entry {first + 1}; edit that one")
 
 
-def number_of(node: Node | None, highest: int) -> int | None:
-    """Parse an optional number from 1 to `highest`."""
+def number_of(node: Node | None, highest: int, *, lowest: int = 1) -> int | None:
+    """Parse an optional number from `lowest` to `highest`."""
     if node is None:
         return None
-    if not isinstance(node, Scalar) or type(node.value) is not int or not 1 <= node.value <= highest:
-        raise ProfileError(node.line, node.path, f"write a number from 1 to {highest}")
+    if not isinstance(node, Scalar) or type(node.value) is not int or not lowest <= node.value <= highest:
+        raise ProfileError(node.line, node.path, f"write a number from {lowest} to {highest}")
     return node.value
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator
 from contextlib import closing, contextmanager, suppress
 from threading import Thread
 from typing import TYPE_CHECKING, Any
@@ -14,6 +14,7 @@ from assent._client.service_config import HttpConfig
 from assent.events import Event, Progress
 from assent.http.failures import RequestFailed
 from assent.http.handlers import Handlers
+from chain.connector import join_address
 from cluster.errors import ConfigError
 from cluster.features.phone.gateway.server import Tls
 from cluster.io.storage.datadir import DataDir
@@ -22,7 +23,7 @@ from cluster.protocol.keys.seed import ConnectionKeys
 if TYPE_CHECKING:
     from assent._client.channels.offer_replies import OfferDesk
 
-__all__ = ["HttpListening", "serving_http"]
+__all__ = ["HttpListening", "listening_socket", "needing_extra", "running", "serving_http"]
 
 _BACKLOG = 1_024
 
@@ -50,30 +51,47 @@ def serving_http(
     Raises:
         ConfigError: the extra `http` is not installed, the certificate is unusable, or the port is taken.
     """
-    try:
+    with needing_extra("the HTTP API", "http"):
         from assent.http.app import create_app
         from assent.http.connections import Connections
+    tls = Tls(config.certificate, config.key) if config.certificate and config.key else None
+    with (
+        listening_socket("the HTTP API", config.host, config.port) as listener,
+        closing(Handlers(progress, datadir, keys, {} if desks is None else desks)) as handlers,
+    ):
+        connections = Connections(create_app(progress, handlers, config.requests_per_second), tls)
+        with running(progress, "http", connections.accept(listener)):
+            port = listener.getsockname()[1]
+            progress(HttpListening(f"{'https' if tls else 'http'}://{join_address(config.host, port)}"))
+            yield port
+
+
+@contextmanager
+def needing_extra(name: str, section: str) -> Iterator[None]:
+    """Turn a failed import into a ConfigError about a listener and its section of service.yaml."""
+    try:
+        yield
     except ImportError as error:
         raise ConfigError(
-            f"the HTTP API needs the package {error.name}; install Assent with its extra, as assent[http], "
-            "or remove `http` from service.yaml",
+            f"{name} needs the package {error.name}; install Assent with its extra, as assent[http], "
+            f"or remove `{section}` from service.yaml",
             code="missing-extra",
         ) from None
-    tls = Tls(config.certificate, config.key) if config.certificate and config.key else None
-    desks = {} if desks is None else desks
-    with _listener(config) as listener, closing(Handlers(progress, datadir, keys, desks)) as handlers:
-        connections = Connections(create_app(progress, handlers, config.requests_per_second), tls)
-        loop, port = asyncio.new_event_loop(), listener.getsockname()[1]
-        loop.set_exception_handler(lambda _, context: _report(progress, context))
-        accepting = loop.create_task(connections.accept(listener))
-        thread = Thread(target=_run, args=(loop, accepting), name="http", daemon=True)
-        thread.start()
-        try:
-            progress(HttpListening(f"{'https' if tls else 'http'}://{_address(config.host, port)}"))
-            yield port
-        finally:
-            loop.call_soon_threadsafe(accepting.cancel)
-            thread.join()
+
+
+@contextmanager
+def running(progress: Progress, name: str, work: Coroutine[None, None, None]) -> Iterator[None]:
+    """Run a coroutine in a new thread with its own event loop, and cancel it at the end of a `with` block."""
+    loop = asyncio.new_event_loop()
+    loop.set_exception_handler(lambda _, context: _report(progress, context))
+    task = loop.create_task(work)
+    thread = Thread(target=_run, args=(loop, task), name=name, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        loop.call_soon_threadsafe(task.cancel)
+        thread.join()
 
 
 def _run(loop: asyncio.AbstractEventLoop, accepting: asyncio.Task[None]) -> None:
@@ -92,19 +110,16 @@ def _report(progress: Progress, context: dict[str, Any]) -> None:
         progress(RequestFailed.of(error))
 
 
-def _listener(config: HttpConfig) -> socket.socket:
-    family = socket.AF_INET6 if ":" in config.host else socket.AF_INET
+def listening_socket(name: str, host: str, port: int) -> socket.socket:
+    """Return the socket of the listener `name`. Raise ConfigError if the port is taken."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        listener = socket.create_server((config.host, config.port), family=family, backlog=_BACKLOG)
+        listener = socket.create_server((host, port), family=family, backlog=_BACKLOG)
     except OSError as error:
         raise ConfigError(
-            f"the HTTP API cannot listen on {_address(config.host, config.port)} "
+            f"{name} cannot listen on {join_address(host, port)} "
             f"({os.strerror(error.errno or 0).lower()}); choose another `listen` in service.yaml",
             code="cannot-listen",
         ) from None
     listener.setblocking(False)
     return listener
-
-
-def _address(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -25,7 +25,7 @@ _LONGEST_RETRY_S = 5.0
 
 
 class OptionalParts:
-    """Starts the deliveries and the HTTP API. `settings` has the defaults until service.yaml is valid."""
+    """Starts the deliveries and the listeners. `settings` has the defaults until service.yaml is valid."""
 
     def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
         self._progress, self._datadir, self._keys = progress, datadir, keys
@@ -41,18 +41,24 @@ class OptionalParts:
         """Start what is not running, if another try is due. Call this again and again."""
         if not self._retry.is_due:
             return
-        starts = {StoppedPart.SETTINGS: self._read_settings, StoppedPart.HTTP: self._listen}
+        starts = {
+            StoppedPart.SETTINGS: self._read_settings,
+            StoppedPart.HTTP: self._listen,
+            StoppedPart.PUBLIC: self._listen_in_public,
+        }
         for part in (part for part in starts if part not in self._running):
             try:
                 starts[part]()
             except ClusterError as error:
                 self._note_failure(part, error)
-                return
-            self._running.add(part)
-            self.stopped = {}
+                if part is StoppedPart.SETTINGS:
+                    return
+            else:
+                self._running.add(part)
+                self.stopped.pop(part, None)
 
     def close(self) -> None:
-        """Stop the HTTP API."""
+        """Stop the listeners."""
         self._stack.close()
 
     def _read_settings(self) -> None:
@@ -70,8 +76,16 @@ class OptionalParts:
                 serving_http(self._progress, self._datadir, self._keys, config, self.desks)
             )
 
+    def _listen_in_public(self) -> None:
+        if (config := self.settings.public) is not None:
+            from assent.http.public.server import serving_public
+
+            self._stack.enter_context(
+                serving_public(self._progress, self._datadir, self._keys, config, self.desks)
+            )
+
     def _note_failure(self, part: StoppedPart, error: ClusterError) -> None:
         if self.stopped.get(part) != str(error):
             self._progress(ServiceTrouble(part.consequence, error.code, str(error)))
-        self.stopped = {part: str(error)}
+        self.stopped[part] = str(error)
         self._retry.postpone()

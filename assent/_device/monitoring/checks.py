@@ -73,7 +73,7 @@ REASON_TEXTS = {
     ReasonCode.SETTINGS_UNUSABLE: (
         "the wallet service runs without its HTTP API, webhooks and notifications; see `assent doctor`"
     ),
-    ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without its HTTP API; see `assent doctor`",
+    ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without one of its listeners; see `assent doctor`",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -166,8 +166,10 @@ def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
 
 
 def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode]:
-    for part in service.stopped:
-        yield ReasonCode.HTTP_NOT_LISTENING if part is StoppedPart.HTTP else ReasonCode.SETTINGS_UNUSABLE
+    if StoppedPart.SETTINGS in service.stopped:
+        yield ReasonCode.SETTINGS_UNUSABLE
+    elif service.stopped:
+        yield ReasonCode.HTTP_NOT_LISTENING
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
     for wallet in service.wallets.values():

@@ -16,10 +16,13 @@ class StoppedPart(StrEnum):
 
     SETTINGS = "settings"
     HTTP = "http"
+    PUBLIC = "public"
 
     @property
     def consequence(self) -> str:
         """What is off, and until when."""
+        if self is StoppedPart.PUBLIC:
+            return "payments go on, but all under `public` in service.yaml is off until this is corrected"
         if self is StoppedPart.HTTP:
             return "payments go on, but the HTTP API is off until it can listen"
         return "payments go on, but the HTTP API, webhooks and notifications are off until this is corrected"

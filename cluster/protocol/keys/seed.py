@@ -217,6 +217,10 @@ class Keys:
         """Return the key behind a coordinator's Lightning node id. It authenticates connections, and holds no money."""
         return SecretScalar.from_bytes(self._seed._derive("lightning node key", self._network, 0))
 
+    def macaroon_key(self) -> bytes:
+        """Return the 32-byte key with which a client's wallet service signs the passes of its paywall."""
+        return self._seed._derive("macaroon key", self._network, 0)
+
     def anchor_key(self) -> bytes:
         """Return the 32-byte key that authenticates the anchor file (which detects a restored old database)."""
         return self._seed._derive("anchor key", self._network, 0)

@@ -1,0 +1,62 @@
+"""Runs the public listener. It shares no thread, connection limit or route with the private API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+
+from assent._client.channels.host_link import channel_wallet
+from assent._client.channels.offer_replies import OfferDesk
+from assent._client.public_config import PublicConfig
+from assent._client.records import wallets_of_client
+from assent._client.state import KnownWallet
+from assent.events import Event, Progress
+from assent.http.server import listening_socket, needing_extra, running
+from assent.http.unstored_intake import UnstoredIntake
+from chain.connector import join_address
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
+from cluster.protocol.keys.seed import Keys
+
+__all__ = ["PublicListening", "serving_public"]
+
+_NAME = "the public listener"
+
+
+class PublicListening(Event, frozen=True):
+    """The public listener accepts connections."""
+
+    url: str
+
+    def describe(self) -> str:
+        """Return where it listens."""
+        return f"public listener on {self.url}"
+
+
+@contextmanager
+def serving_public(
+    progress: Progress, datadir: DataDir, keys: Keys, config: PublicConfig, desks: dict[bytes, OfferDesk]
+) -> Iterator[int]:
+    """Serve for the duration of a `with` block, and yield the port. Raise ConfigError if that cannot start."""
+    with needing_extra(_NAME, "public"):
+        from assent.http.connections import Connections
+        from assent.http.public.app import PublicApp
+
+    @cache
+    def intake() -> UnstoredIntake:
+        with opened(datadir, "client") as party:
+            wallet = KnownWallet.of(channel_wallet(wallets_of_client(party), config.wallet)).wallet
+        return UnstoredIntake(desks.setdefault(wallet.wallet_id, OfferDesk(datadir)), keys, wallet)
+
+    if config.paywall or config.addresses:  # apps have wallets of their own
+        intake()
+    app = PublicApp(progress, config, keys.macaroon_key(), lambda wish: intake().submit(wish))
+    connections = Connections(app, None)
+    with (
+        listening_socket(_NAME, config.host, config.port) as listener,
+        running(progress, "public", connections.accept(listener)),
+    ):
+        port = listener.getsockname()[1]
+        progress(PublicListening(f"http://{join_address(config.host, port)}"))
+        yield port
