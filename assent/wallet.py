@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from contextlib import closing
 from dataclasses import replace
 from typing import NoReturn, Self, TextIO
@@ -13,6 +13,7 @@ from assent._client import holdings
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.books.export import csv_lines
 from assent._client.channels import overview as channel_overview
+from assent._client.channels.apps import check_app
 from assent._client.channels.invoices import invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.payments.choosing import Via, paying_wallet
@@ -46,6 +47,8 @@ from assent._client.psbt.text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
+from assent._client.tokens.connections import AppLimits, create_connection
+from assent._client.tokens.tokens import TokenOrder, parse_scopes
 from assent._orders import Payees, check_payees, completed, fee_of, intending_of, order_of, way_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
@@ -250,6 +253,25 @@ class Wallet(WalletAccess):
             raise ValueError("most must not be negative")
         with self._opened() as wallet:
             return invoices.list_invoices(wallet, most)
+
+    def connect_app(
+        self,
+        name: str,
+        *,
+        scopes: Iterable[str] = ("read", "receive"),
+        daily_sats: int | None = None,
+        max_fee_sats: int | None = None,
+        life_s: int | None = None,
+    ) -> str:
+        """Return a new secret link to this channel wallet, as `assent token create --nwc`. This needs the passphrase."""
+        numbers = {"daily_sats": daily_sats, "max_fee_sats": max_fee_sats, "life_s": life_s}
+        check_type(int, **{key: value for key, value in numbers.items() if value is not None})
+        check_type(str, name=name)
+        allowed = parse_scopes([scopes] if isinstance(scopes, str) else map(str, scopes))
+        keys, limits = self._unlocked("connect an app"), AppLimits(daily_sats, max_fee_sats)
+        with opened(self._datadir, "client") as party:
+            order, relay_url = check_app(party, TokenOrder(name, allowed, self.name, life_s=life_s), limits)
+            return create_connection(party, keys, order, limits, relay_url).text
 
     def watch(
         self, *, after: str | None = None, follow: bool = True, every_s: float = 10

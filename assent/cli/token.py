@@ -1,13 +1,15 @@
-"""`assent token`: create, list and revoke the tokens of the HTTP API."""
+"""`assent token`: create, list and revoke the tokens of the HTTP API, and apps' connections."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import sys
+from collections.abc import Iterator, Sequence
 
 import click
 from msgspec import structs
 
 from assent._client.payment_state.model import Status
+from assent._client.tokens.connections import AppLimits, create_connection
 from assent._client.tokens.revocation import Revocation, TokenPayment, revoke_and_withdraw
 from assent._client.tokens.tokens import (
     MAX_QUEUED,
@@ -16,6 +18,7 @@ from assent._client.tokens.tokens import (
     TokenOrder,
     check_token_order,
     create_token,
+    parse_scopes,
 )
 from assent._client.tokens.use import TokenInfo, list_tokens, token_info
 from assent._client.values import duration_s
@@ -26,7 +29,9 @@ from assent.cli.output import foreign
 from cluster.admin.dates import local_date
 from cluster.errors import UsageError
 from cluster.process.party import Party
+from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.records.tokens import Scope
+from cluster.protocol.wallets.backup_paper import qr_text
 from policy.profile.wording import sats
 
 __all__ = ["token"]
@@ -42,11 +47,16 @@ _THIEF_CAN = {
     ),
     Scope.METRICS: "read the metrics, which include the balance",
 }
+_APP_CAN = {
+    Scope.READ: "read the channels' balance, and its own payments and invoices",
+    Scope.RECEIVE: "create invoices",
+    Scope.PAY: "spend {0.daily_sats:,} sat in 24 hours, with at most {0.max_fee_sats:,} sat of it for each fee",
+}
 
 
 @click.group()
 def token() -> None:
-    """Manage the tokens with which programs use the wallet service's HTTP API."""
+    """Manage the tokens with which programs and apps use the wallet service."""
 
 
 @token.command("create")
@@ -57,9 +67,21 @@ def token() -> None:
     "--scope",
     "scopes",
     multiple=True,
-    required=True,
     metavar="SCOPE",
     help=f"What the token may do: {', '.join(Scope)}. Repeat the option, or separate scopes with commas.",
+)
+@click.option(
+    "--nwc",
+    is_flag=True,
+    help="Print a Nostr Wallet Connect link for one channel wallet instead (default scopes: read,receive).",
+)
+@click.option(
+    "--daily", metavar="AMOUNT", help="With --nwc: the most that it spends in 24 hours (default: 10,000 sat)."
+)
+@click.option(
+    "--max-fee",
+    metavar="AMOUNT",
+    help="With --nwc: lower each payment's usual fee cap (1 %, and at least 5 sat) to this.",
 )
 @click.option("--wallet", metavar="NAME", help="Limit the token to this wallet (default: all wallets).")
 @click.option(
@@ -92,6 +114,9 @@ def token_create(
     *,
     name: str,
     scopes: tuple[str, ...],
+    nwc: bool,
+    daily: str | None,
+    max_fee: str | None,
     wallet: str | None,
     max_unsigned: int,
     max_queued: int,
@@ -106,9 +131,18 @@ def token_create(
     Examples:
       TOKEN=$(assent token create shop --scope read,receive)
       assent token create payouts --scope read --scope pay --max-unsigned 20 --expires 90d
+      assent token create lnbits --nwc --scope read,receive,pay --daily 50,000sat
     """
+    if not scopes and not nwc:
+        raise click.MissingParameter(
+            ctx=click.get_current_context(), param_hint="'--scope'", param_type="option"
+        )
+    allowed, limits = parse_scopes(scopes or ["read,receive"]), _limits(daily, max_fee, nwc=nwc)
     life_s = None if expires is None else duration_s(expires, "--expires")
-    order = TokenOrder(name, _scopes(scopes), wallet, max_unsigned, max_queued, max_unpaid, life_s)
+    order = TokenOrder(name, allowed, wallet, max_unsigned, max_queued, max_unpaid, life_s)
+    if nwc:
+        _connect(call, order, limits)
+        return
 
     def check(party: Party) -> None:
         check_token_order(party, order)
@@ -150,7 +184,9 @@ def _revocation_lines(revocation: Revocation) -> Iterator[str]:
         yield from map(_payment_line, withdrawn[:_MOST_WITHDRAWN_SHOWN])
     if len(withdrawn) > _MOST_WITHDRAWN_SHOWN:
         yield f"  and {len(withdrawn) - _MOST_WITHDRAWN_SHOWN:,} more, which --json lists"
-    if exposed := sum(payment.can_be_mined for payment in withdrawn):
+    if (exposed := sum(payment.can_be_mined for payment in withdrawn)) and info.is_nwc:
+        yield f"{exposed:,} of these can still be paid; see `assent payments --wallet {info.wallet}`."
+    elif exposed:
         yield (
             f"{exposed:,} of these can still be mined if the nodes had signed; "
             "`assent cancel ID --on-chain` prevents that."
@@ -173,18 +209,40 @@ def _payment_line(payment: TokenPayment) -> str:
     return f"  {payment.id[:12]}  {sats(payment.sats)} from {payment.wallet}, {what}: {status}"
 
 
-def _scopes(options: Iterable[str]) -> set[Scope]:
-    try:
-        return {Scope(word.strip()) for option in options for word in option.split(",")}
-    except ValueError:
-        raise UsageError(f"--scope takes only {', '.join(Scope)}", code="invalid-scope") from None
+def _limits(daily: str | None, max_fee: str | None, *, nwc: bool) -> AppLimits:
+    if not nwc and (daily, max_fee) != (None, None):
+        raise UsageError("only a connection has --daily and --max-fee; add --nwc", code="invalid-token-limit")
+    is_free = (max_fee or "").replace(" ", "") in ("0", "0sat")
+    return AppLimits(
+        None if daily is None else amount_sats(daily, "--daily"),
+        None if max_fee is None else 0 if is_free else amount_sats(max_fee, "--max-fee"),
+    )
+
+
+def _connect(call: Call, order: TokenOrder, limits: AppLimits) -> None:
+    from assent._client.channels.apps import check_app
+
+    def check(party: Party) -> None:
+        check_app(party, order, limits)
+
+    with as_client(call, reads=True, before_unlock=check) as client:
+        order, relay_url = check_app(client.party, order, limits)
+        new = create_connection(client.party, client.keys, order, limits, relay_url)
+    info = token_info(StoredToken(new.record), client.book)
+    facts = {**structs.asdict(info), "left_today_sats": info.daily_sats, "qr": qr_text(new.text)}
+    if sys.stderr.isatty() and not call.output.as_json:  # the code holds the secret, so keep it out of logs
+        call.output.talk(facts["qr"])
+    call.output.talk("\n".join(_advice(info)))
+    call.output.give({**facts, "token": new.text, "link": new.text}, new.text)
 
 
 def _advice(info: TokenInfo) -> Iterator[str]:
     wallets = f"the wallet {info.wallet}" if info.wallet else "all wallets"
     yield f"Created the token {info.name} ({info.id[:8]}) for {wallets}. It cannot be shown again."
     yield "Whoever has it and can reach the wallet service can"
-    yield from (f"  - {_THIEF_CAN[scope]}" for scope in info.scopes)
+    yield from (
+        f"  - {(_APP_CAN if info.is_nwc else _THIEF_CAN)[scope].format(info)}" for scope in info.scopes
+    )
     if info.expires_ms is not None:
         yield f"It expires at {local_date(info.expires_ms)}; give the program a new token before then."
     yield f"If it leaks, run `assent token revoke {info.name}`."
@@ -201,10 +259,12 @@ def _row(info: TokenInfo) -> tuple[str, ...]:
         status = f"revoked {local_date(info.revoked_ms)}"
     elif info.expires_ms is not None:
         status = f"{'expired' if info.is_expired else 'valid until'} {local_date(info.expires_ms)}"
+    if info.left_today_sats is not None:
+        status += f"; {info.left_today_sats:,} of {info.daily_sats:,} sat left today"
     return (
         info.name,
         info.id[:8],
-        ",".join(info.scopes),
+        ("nwc:" if info.is_nwc else "") + ",".join(info.scopes),
         info.wallet or "(all)",
         local_date(info.created_ms),
         status,

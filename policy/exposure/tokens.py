@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from policy.exposure.answers import Member
 from policy.exposure.circumstances import Circumstance, circumstances_of
-from policy.exposure.losses import Thefts, length_ms, windows_of
+from policy.exposure.losses import DAY, Thefts, length_ms, times_within, windows_of
 from policy.exposure.places import clauses_of, places_of
 from policy.exposure.relaxing import unchecked
 from policy.judging.facts import WalletFacts
@@ -48,28 +48,56 @@ class TokenLoss:
 
 @dataclass(frozen=True, slots=True)
 class TokenSurvey:
-    """A token's losses, shortest window first. `unchecked` names the keys that are assumed not to stop it."""
+    """A token's losses, shortest window first. `unchecked` names the keys that are assumed not to stop it.
+
+    Attributes:
+        of_links: by window, what all NWC links spend together, fees included. None means the whole balance.
+        of_machine: the losses with the client's own key, if the policies allow payments through channels.
+    """
 
     losses: tuple[TokenLoss, ...]
     unchecked: tuple[str, ...]
+    of_links: dict[Window, int | None]
+    of_machine: tuple[TokenLoss, ...]
 
 
 def survey_token(
-    profiles: Mapping[str, Profile], *, threshold: int, now_ms: int, requester: Requester | None = None
+    profiles: Mapping[str, Profile],
+    *,
+    threshold: int,
+    now_ms: int,
+    requester: Requester | None = None,
+    daily_sats: int = 0,
 ) -> TokenSurvey:
     """Return what a token of the client `requester` can take, or by default of whichever client can take the most.
 
-    `profiles` has each node's profile by its role, and must be a set that `survey` accepts.
+    `profiles` has each node's profile by its role, and must be a set that `survey` accepts. `daily_sats` is the total
+    of the daily sums of the client's connections.
     """
     roles, every = tuple(profiles), tuple(profiles.values())
     members = [Member.of(role, profile) for role, profile in profiles.items()]
     wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
-    places = [
-        place for place in places_of(every)[0] if place.by_channel or not is_lightning_payee(place.script)
-    ]
-    thefts = [Thefts(members, wallet, places, nows) for nows in _by_client(every, now_ms, requester)]
-    losses = tuple(_worst(thefts, window) for window in _windows(every))
-    return TokenSurvey(losses, unchecked(every))
+    anywhere, windows, clients = places_of(every)[0], _windows(every), _by_client(every, now_ms, requester)
+    places = [place for place in anywhere if place.by_channel or not is_lightning_payee(place.script)]
+    thefts = [Thefts(members, wallet, places, nows) for nows in clients]
+    losses = tuple(_worst(thefts, window) for window in windows)
+    of_links: dict[Window, int | None] = {}
+    of_machine: tuple[TokenLoss, ...] = ()
+    if channels := [place for place in places if place.by_channel]:
+        # With the key he also signs intents and chooses coins. As for stolen nodes, he may have every client.
+        machine = [Thefts(members, wallet, anywhere, circumstances_of(every, now_ms)[0])]
+        of_machine = tuple(_worst(machine, window) for window in windows)
+        if daily_sats:
+            links = [Thefts(members, wallet, channels, nows) for nows in clients]
+            of_links = {window: _by_links(_worst(links, window), daily_sats) for window in windows}
+    return TokenSurvey(losses, unchecked(every), of_links, of_machine)
+
+
+def _by_links(loss: TokenLoss, daily_sats: int) -> int | None:
+    most = min(
+        _size(loss.to_anyone_sats) + _size(loss.fees_sats), daily_sats * _size(times_within(DAY, loss.window))
+    )
+    return most if most < MAX_MONEY_SATS else None
 
 
 def _by_client(

@@ -46,6 +46,7 @@ __all__ = [
     "check_token_order",
     "create_token",
     "has_expired",
+    "parse_scopes",
     "read_tokens",
     "reissue_tokens",
     "revoke_token",
@@ -113,6 +114,14 @@ class NewToken:
 
     record: TokenRecord
     text: str = field(repr=False)
+
+
+def parse_scopes(texts: Iterable[str]) -> set[Scope]:
+    """Parse names of scopes, which may be joined by commas. Raise UsageError for an unknown one."""
+    try:
+        return {Scope(word.strip()) for text in texts for word in text.split(",")}
+    except ValueError:
+        raise UsageError(f"the only scopes are {', '.join(Scope)}", code="invalid-scope") from None
 
 
 def check_token_order(party: Party, order: TokenOrder) -> bytes:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from contextlib import closing, suppress
+
 from msgspec import Struct
 
+from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallets_of_client
+from assent._client.tokens.daily_sum import left_today_msat
 from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
 from cluster.devices.client_wallets import ClientWallets
+from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.protocol.messages.tails import TOKEN_EXPIRES, TOKEN_MAX_UNPAID
+from cluster.protocol.messages.tails import TOKEN_APP, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
 from cluster.protocol.records.tokens import Scope
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
@@ -19,7 +24,8 @@ __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_i
 class TokenInfo(Struct, frozen=True):
     """A token without its secret. `wallet` is None if it is for all wallets, and `revoked_ms` until it is revoked.
 
-    `expires_ms` is None if it never expires, and `max_unpaid` unless its owner has chosen that limit.
+    `expires_ms` is None if it never expires, and `max_unpaid` unless its owner has chosen that limit. Only a
+    connection that may pay has the last three; `left_today_sats` is None if it has ended or its wallet is unreadable.
     """
 
     id: str
@@ -33,20 +39,33 @@ class TokenInfo(Struct, frozen=True):
     expires_ms: int | None = None
     is_expired: bool = False
     max_unpaid: int | None = None
+    is_nwc: bool = False
+    daily_sats: int | None = None
+    max_fee_sats: int | None = None
+    left_today_sats: int | None = None
 
 
 class PayingTokens(Struct, frozen=True):
-    """The names of a client's valid tokens with the scope `pay`, and the name and roles under which it requests."""
+    """The names of a client's valid tokens with the scope `pay`, and the name and roles under which it requests.
+
+    Connections are not in `names`, but in `daily_sats` with their daily sums.
+    """
 
     client: str
     roles: tuple[str, ...]
     names: tuple[str, ...]
+    daily_sats: dict[str, int]
 
 
-def token_info(token: StoredToken, wallets: ClientWallets) -> TokenInfo:
+def token_info(token: StoredToken, wallets: ClientWallets, ledgers: AllWallets | None = None) -> TokenInfo:
     """Describe a token of the client that has these wallets."""
     record = token.record
     names = {entry.charter.wallet_id: name for name, entry in wallets.wallets.items()}
+    app, left_sats = TOKEN_APP.get(record), None
+    _, daily_sats, max_fee_sats = app if app and Scope.PAY in record.scopes else (b"", None, None)
+    if ledgers and daily_sats and token.revoked_ms is None and not has_expired(record):
+        with suppress(StateError, KeyError):  # the list must work when a token has to be revoked
+            left_sats = left_today_msat(ledgers[names[record.wallet_id]], record) // 1000
     return TokenInfo(
         record.id.hex(),
         record.name,
@@ -59,6 +78,10 @@ def token_info(token: StoredToken, wallets: ClientWallets) -> TokenInfo:
         TOKEN_EXPIRES.get(record),
         has_expired(record),
         TOKEN_MAX_UNPAID.get(record) or None,
+        app is not None,
+        daily_sats,
+        max_fee_sats,
+        left_sats,
     )
 
 
@@ -66,7 +89,8 @@ def list_tokens(datadir: DataDir) -> list[TokenInfo]:
     """Return the client's tokens, revoked ones included, oldest first."""
     with opened(datadir, "client") as party:
         wallets = wallets_of_client(party)
-        return [token_info(token, wallets) for token in read_tokens(party)]
+        with closing(AllWallets(party, wallets)) as ledgers:
+            return [token_info(token, wallets, ledgers) for token in read_tokens(party)]
 
 
 def paying_tokens(datadir: DataDir) -> PayingTokens | None:
@@ -79,8 +103,12 @@ def paying_tokens(datadir: DataDir) -> PayingTokens | None:
             for token in read_tokens(party)
             if token.revoked_ms is None and not has_expired(token.record)
         )
-        if not (names := tuple(record.name for record in valid if Scope.PAY in record.scopes)):
+        if not (
+            paying := {record.name: TOKEN_APP.get(record) for record in valid if Scope.PAY in record.scopes}
+        ):
             return None
         roster, identity = party.need_roster(), party.part.identity
     owner = roster.person_of(identity)
-    return PayingTokens(roster.name_of(identity), owner.roles if owner else (), names)
+    daily_sats = {name: app[1] for name, app in paying.items() if app}
+    names = tuple(name for name in paying if name not in daily_sats)
+    return PayingTokens(roster.name_of(identity), owner.roles if owner else (), names, daily_sats)

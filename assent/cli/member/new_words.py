@@ -30,7 +30,7 @@ __all__ = ["absence_warning", "finish_proposing", "renewal_note", "resume_exchan
 _NEW_KEYS = {
     "client": (
         "This device's client gets new keys too, and keeps its history and tokens. Open payments go on under the "
-        "new keys, but may need their approvals again."
+        "new keys, but may need their approvals again. Links of apps (NWC) are revoked."
     ),
     "coordinator": (
         "This device's coordinator gets new keys too. Afterwards each phone must open a new link, and each device "

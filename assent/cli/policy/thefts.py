@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 from assent.cli.call import Call
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from assent._client.tokens.use import PayingTokens
     from policy.exposure.losses import Loss
     from policy.exposure.survey import Survey
-    from policy.exposure.tokens import TokenSurvey
+    from policy.exposure.tokens import TokenLoss, TokenSurvey
 
 __all__ = ["loss_lines", "token_report"]
 
@@ -68,26 +69,49 @@ def token_report(
 
     own = _own_tokens(call, next(iter(profiles.values())).network.value)
     requester = Requester(own.client, own.roles) if own else None
+    daily = own.daily_sats if own else {}
     survey = survey_token(
-        profiles, threshold=threshold, now_ms=time.time_ns() // 1_000_000, requester=requester
+        profiles,
+        threshold=threshold,
+        now_ms=time.time_ns() // 1_000_000,
+        requester=requester,
+        daily_sats=sum(daily.values()),
     )
     facts: dict[str, object] = {
         "client": own.client if own else None,
         "tokens": own.names if own else (),
-        "losses": [
-            {
-                "window": str(loss.window),
-                "to_strangers_sats": loss.to_strangers_sats,
-                "to_anyone_sats": loss.to_anyone_sats,
-                "fees_sats": loss.fees_sats,
-            }
-            for loss in survey.losses
-        ],
+        "losses": _loss_facts(survey.losses),
+        "connections": [{"name": name, "daily_sats": sats} for name, sats in daily.items()],
+        "connection_losses": [{"window": str(w), "total_sats": sats} for w, sats in survey.of_links.items()],
+        "machine_losses": _loss_facts(survey.of_machine),
         "unchecked": survey.unchecked,
     }
     title = "The most that a stolen token with scope pay spends without an approval or grant"
-    names = wrapped(f"Such tokens of {own.client}: {', '.join(own.names)}.", "  ", "      ") if own else []
-    return facts, [title, *_token_lines(survey), *names]
+    names = (
+        wrapped(f"Such tokens of {own.client}: {', '.join(own.names)}.", "  ", "      ")
+        if own and own.names
+        else []
+    )
+    lines = [title, *_token_lines(survey.losses), *_unchecked_lines(survey.unchecked), *names]
+    return facts, [*lines, *_service_lines(survey, daily)]
+
+
+def _loss_facts(losses: Sequence[TokenLoss]) -> list[dict[str, object]]:
+    return [{**asdict(loss), "window": str(loss.window)} for loss in losses]
+
+
+def _service_lines(survey: TokenSurvey, daily: Mapping[str, int]) -> Iterator[str]:
+    if daily:
+        yield "The most that all stolen NWC links spend in that way, fees included"
+        yield from [f"  in {window}: {_amount(sats)}" for window, sats in survey.of_links.items()] or [
+            "  unknown: give the policies of their channel wallet"
+        ]
+        sums = ", ".join(f"{name} {sats:_}" for name, sats in daily.items())
+        yield from wrapped(f"Their daily sums: {sums}.", "  ", "      ")
+    if survey.of_machine:
+        yield "Whoever takes the wallet service's machine has no daily sum, and spends at most"
+        yield from _token_lines(survey.of_machine)
+        yield "  If a node runs there too, see that node's figures above."
 
 
 def _own_tokens(call: Call, network: str) -> PayingTokens | None:
@@ -103,15 +127,13 @@ def _own_tokens(call: Call, network: str) -> PayingTokens | None:
         return None
 
 
-def _token_lines(survey: TokenSurvey) -> list[str]:
+def _token_lines(losses: Sequence[TokenLoss]) -> list[str]:
     texts = [
         f"in {loss.window}: to strangers: {_amount(loss.to_strangers_sats)}; with listed payees: "
         f"{_amount(loss.to_anyone_sats)}; burnt in fees: {_amount(loss.fees_sats)}"
-        for loss in survey.losses
+        for loss in losses
     ]
-    return [line for text in texts for line in wrapped(text, "  ", "      ")] + _unchecked_lines(
-        survey.unchecked
-    )
+    return [line for text in texts for line in wrapped(text, "  ", "      ")]
 
 
 def _amount(sats: int | None) -> str:
