@@ -45,6 +45,10 @@ class WalletThread:
         """Call `task` with the wallet `name` in this thread. Raise ConfigError unless the token may use it."""
         return await self.thread.run(lambda: self._call(self._id_of(name, token), task))
 
+    async def run_own(self, token: TokenRecord, task: Callable[[SyncedWallet], _Result]) -> _Result:
+        """Act as `run` for the one wallet to which a token is limited."""
+        return await self.thread.run(lambda: self._call(token.wallet_id, task))
+
     async def visible(self, token: TokenRecord) -> dict[str, bytes]:
         """Return the ids of the wallets that a token may use, by name."""
         return await self.thread.run(lambda: self._visible(token))

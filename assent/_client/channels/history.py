@@ -132,6 +132,7 @@ def _delete_copies(db: Connection, entries: Sequence[Body]) -> None:
     """Reduce the wallet database's copies of records to what remains of them."""
     invoices = [(encode(it.remains()), it.payment_hash) for it in entries if isinstance(it, InvoiceRecord)]
     db.executemany("UPDATE own_invoice SET body = ? WHERE hash = ?", invoices)
+    db.executemany("DELETE FROM app_transaction WHERE hash = ? AND NOT is_sent", (it[1:] for it in invoices))
     _repack(db, "own_invoice", "hash", {row[1] for row in invoices})
     requests = [
         (encode(it.remains()), it.payment, it.request_id)

@@ -9,6 +9,7 @@ from enum import IntEnum
 from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.tails import INVOICE_TOKEN
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import (
@@ -43,6 +44,11 @@ CREATE TABLE IF NOT EXISTS app_token (token BLOB PRIMARY KEY) STRICT, WITHOUT RO
 CREATE TABLE IF NOT EXISTS app_charge (payment BLOB PRIMARY KEY, token BLOB, msat INTEGER, at_ms INTEGER,
     ended_ms INTEGER) STRICT, WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS app_charge_ended ON app_charge (token, ended_ms, msat);
+CREATE TABLE IF NOT EXISTS app_transaction (hash BLOB, is_sent INTEGER, token BLOB, payment BLOB UNIQUE,
+    at_ms INTEGER, is_paid INTEGER, UNIQUE (hash, is_sent, token)) STRICT;
+CREATE INDEX IF NOT EXISTS app_transaction_listed ON app_transaction (token, 2 * is_sent + is_paid, at_ms);
+CREATE TABLE IF NOT EXISTS app_request (key TEXT PRIMARY KEY, at_ms INTEGER) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS app_request_by_age ON app_request (at_ms);
 CREATE TABLE IF NOT EXISTS own_invoice (number INTEGER PRIMARY KEY, hash BLOB UNIQUE, key TEXT, expires_ms INTEGER,
     body BLOB, paid BLOB, moved_ms INTEGER, is_watched INTEGER DEFAULT 1, is_reported INTEGER DEFAULT 1) STRICT;
 CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
@@ -61,7 +67,8 @@ CREATE TABLE IF NOT EXISTS untold_booking (number INTEGER PRIMARY KEY, at_ms INT
 """`moved_ms` is when money was seen to leave or arrive, and `refused_ms` when a payment ended without an approval.
 
 The host's account is not rebuilt from the record log. `side_record` lists the records that may yet be deleted, and
-`untold_booking` the final results that the host has not been told of.
+`untold_booking` the final results that the host has not been told of. `app_transaction` has each connection's
+invoices and its newest payment of each hash, and `app_request` the recent requests to pay, which are in no record.
 """
 
 UNAPPROVED_REQUESTS = """
@@ -69,6 +76,8 @@ SELECT token, requests, 0, 1 FROM channel_payment WHERE refused_ms > ?1 UNION AL
 SELECT token, 1, 0, 1 FROM channel_payment WHERE stage > 0 AND stage = 1 AND result IS NULL AND progress <> 'sending'
 """
 """A query like `UNSIGNED_REQUESTS`, for the requests that the nodes may count as failed, now or soon."""
+
+_LIST_FOR_APP = "REPLACE INTO app_transaction SELECT ?, ?, token, ?, ?, 0 FROM app_token WHERE token = ?"
 
 _AFTER_APPROVAL = frozenset({
     "payment-no-channel", "payment-no-capacity", "payment-peer-away", "payment-no-route", "payment-fee-cap",
@@ -113,7 +122,14 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
                 "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",
                 (entry.payment_hash, entry.key, entry.expires_ms, body),
             )
+            if entry.invoice:
+                db.execute(
+                    _LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, INVOICE_TOKEN.get(entry))
+                )
         case InvoicePaidRecord():
+            db.execute(
+                "UPDATE app_transaction SET is_paid = 1 WHERE hash = ? AND NOT is_sent", (entry.payment_hash,)
+            )
             db.execute(
                 "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
                 " WHERE hash = ? AND paid IS NULL",
@@ -152,10 +168,12 @@ def _index_order(db: Connection, entry: ChannelOrderRecord, body: bytes) -> None
     ).fetchone()
     if row is None:
         return
+    record = decode(row[1], PaymentRecord)
+    db.execute(_LIST_FOR_APP, (record.reference, 1, entry.payment, record.at_ms, entry.token))
     db.execute(
         "INSERT OR IGNORE INTO channel_payment (number, payment, token, stage, deadline_ms, body)"
         " VALUES (?, ?, ?, 2, ?, ?)",
-        (row[0], entry.payment, entry.token, decode(row[1], PaymentRecord).deadline_ms, body),
+        (row[0], entry.payment, entry.token, record.deadline_ms, body),
     )
     db.execute(
         "INSERT OR IGNORE INTO app_charge SELECT ?, token, ?, ?, NULL FROM app_token WHERE token = ?",
@@ -190,6 +208,8 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
             "UPDATE app_charge SET msat = ?, ended_ms = coalesce(ended_ms, max(at_ms, ?)) WHERE payment = ?",
             (entry.sent_msat, entry.at_ms, entry.payment),
         )
+    if changed.rowcount and entry.preimage:
+        db.execute("UPDATE app_transaction SET is_paid = 1 WHERE payment = ?", (entry.payment,))
     if changed.rowcount and moved_ms is not None:
         db.execute(
             "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)

@@ -1,0 +1,141 @@
+"""Starts and follows apps' payments. An app takes an error as final, so it gets one only if nothing can be paid."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+from weakref import WeakValueDictionary
+
+from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.orders import channel_order
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order
+from assent._client.state import SyncedWallet
+from assent.http.failures import failure_of
+from assent.http.nwc.transactions import Transaction, own_payment
+from assent.http.wallets import WalletThread
+from cluster.errors import ClusterError, UsageError
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.tokens import TokenRecord
+from taproot import Invoice
+
+__all__ = ["AppError", "Payer"]
+
+_Result = TypeVar("_Result")
+
+_FEE_S, _LOOK_AGAIN_S = 3.0, 30.0
+_REMEMBER_MS = 3_600_000
+"""Longer than the relay takes an event, which is from ten minutes before its date until ten minutes after."""
+
+_CODES = {
+    "daily-sum-exceeded": "QUOTA_EXCEEDED",
+    "too-many-queued": "RATE_LIMITED",
+    "programs-held": "RESTRICTED",
+    "token-revoked": "UNAUTHORIZED",
+}
+
+
+class AppError(Exception):
+    """An error to send to an app. The arguments are NIP-47's code and a message."""
+
+
+class Payer:
+    """Stores and reads payments in one thread, in order, so that a read sees every earlier request's payment."""
+
+    def __init__(self, thread: WalletThread, keys: ConnectionKeys) -> None:
+        self._thread, self._identity = thread, keys.identity()
+        self._changes = WeakValueDictionary[tuple[bytes, bytes], asyncio.Event]()
+
+    async def read(self, token: TokenRecord, read: Callable[[Ledger], _Result]) -> _Result:
+        """Call `read` in one transaction, once all stored records are indexed."""
+
+        def task(wallet: SyncedWallet) -> _Result:
+            with wallet.ledger.locked():
+                pass  # a crash or a busy database may have left a stored payment out of the index
+            with wallet.book.reading():
+                return read(wallet.ledger)
+
+        return await self._thread.run_own(token, task)
+
+    def wake(self, token_id: bytes, payment_hash: bytes) -> None:
+        """Make all who read or await a connection's payment of this hash look again."""
+        if (change := self._changes.pop((token_id, payment_hash), None)) is not None:
+            change.set()
+
+    async def look(self, token: TokenRecord, payment_hash: bytes) -> tuple[Transaction | None, asyncio.Event]:
+        """Return the connection's payment of a hash, with no request for it left waiting, and its next change."""
+        while True:
+            change = self._changes.setdefault((token.id, payment_hash), asyncio.Event())
+            shown = await self.read(token, lambda ledger: own_payment(ledger, token.id, payment_hash))
+            if not change.is_set():
+                return shown, change
+
+    async def pay(self, token: TokenRecord, key: str, invoice: Invoice, msat: object) -> Transaction:
+        """Return the connection's payment of this hash once it is paid. Only AppError means that none can be."""
+        self.wake(token.id, invoice.payment_hash)
+        refusal = await self._thread.run_own(token, lambda w: self._start(w, token, key, invoice, msat))
+        fee_due_s = 0.0
+        while True:
+            shown, change = await self.look(token, invoice.payment_hash)
+            if shown is None or shown.state == "failed":
+                raise refusal or _failure(shown.failure_reason if shown else "")
+            refusal = None
+            if shown.preimage:
+                fee_due_s = fee_due_s or time.monotonic() + _FEE_S
+                if shown.fees_paid is not None or time.monotonic() >= fee_due_s:
+                    return shown
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_FEE_S if shown.preimage else _LOOK_AGAIN_S):
+                    await change.wait()
+
+    def _start(
+        self, wallet: SyncedWallet, token: TokenRecord, key: str, invoice: Invoice, msat: object
+    ) -> AppError | None:
+        """Store a payment, or return why not. Raise if it is uncertain whether one is stored."""
+        ledger, order = (
+            wallet.ledger,
+            Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name),
+        )
+        if not _remember(ledger, key):
+            return AppError("PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one")
+        try:
+            order = channel_order(order, invoice.text, wallet.book.wallet.network)
+        except UsageError as error:
+            return _refusal(error)
+        if msat not in (None, 0, invoice.amount_msat, str(invoice.amount_msat)):
+            return AppError(
+                "PAYMENT_FAILED", f"the invoice is for {invoice.amount_msat:,} msat; leave out `amount`"
+            )
+        assert ledger.party is not None  # the service runs on a client
+        authority = Authority(self._identity, ledger.party.need_roster().cluster_id, ledger.wallet_id)
+        [result] = accept(wallet, authority, [Submission(order, token)], CHANNEL_INTAKE)
+        return _refusal(result) if isinstance(result, ClusterError) else None
+
+
+def _remember(ledger: Ledger, key: str) -> bool:
+    """Return True if a request is new. A refused one has no payment, and must not pay when replayed after a restart."""
+    with ledger.book.writing() as db:
+        added = db.execute("INSERT OR IGNORE INTO app_request VALUES (?, ?)", (key, ledger.now_ms())).rowcount
+        db.execute("DELETE FROM app_request WHERE at_ms < ?", (ledger.now_ms() - _REMEMBER_MS,))
+    return bool(added)
+
+
+def _refusal(error: ClusterError) -> AppError:
+    if error.code.startswith("invoice-already-"):  # its text describes somebody else's payment
+        return AppError("PAYMENT_FAILED", "this invoice is paid or being paid, but not by this connection")
+    if failure_of(error).event is not None:
+        raise error
+    return AppError(_CODES.get(error.code, "PAYMENT_FAILED"), str(error))  # LNbits takes OTHER as pending
+
+
+def _failure(reason: str) -> AppError:
+    lacks_funds = "payment-no-capacity" in reason or "payment-no-channel" in reason
+    return AppError(
+        "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"nothing was paid: {reason}"
+    )
