@@ -100,6 +100,7 @@ class InvoiceTerms(Struct, frozen=True):
     final_delta: int = FINAL_DELTA
     description_hash: bytes | None = None
     """Written in place of `note`."""
+    metadata: bytes = b""
 
 
 def read_payable(text: str, network: str) -> Payable:
@@ -142,7 +143,8 @@ def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
         ),
         ("x", bolt11.number_words(terms.life_s)),
         ("c", bolt11.number_words(terms.final_delta)),
-        ("9", bolt11.number_words(_OUR_FEATURES)),
+        ("9", bolt11.number_words(_OUR_FEATURES | bool(terms.metadata) << _METADATA)),
+        *([("m", bolt11.bytes_words(terms.metadata))] if terms.metadata else []),
         *(("r", bolt11.bytes_words(b"".join(map(_packed, path)))) for path in terms.hints[:MAX_HINTS]),
     ]
     prefix, words = bolt11.unsigned(Network(network), terms.msat, terms.made_s, fields)

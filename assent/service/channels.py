@@ -9,6 +9,8 @@ import math
 import time
 from collections.abc import Callable
 from contextlib import closing
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from assent._client.channels.capacity import CapacityWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
@@ -33,6 +35,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.roster.roster import Roster
+
+if TYPE_CHECKING:
+    from assent._client.channels.invoices.receipts import ReceiptWatch
 
 __all__ = ["ChannelWorker", "drive_channels"]
 
@@ -66,7 +71,7 @@ class ChannelWorker:
             CapacityWatch(wallet, line, self._check),
         )
         self._history = HistoryUpkeep(wallet.ledger, line)
-        self._progress, self._wallet = client.progress, wallet
+        self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
         self._health: ChannelHealth | None = None
         self._check_at = 0.0
         self._indexed, self._look_at = b"", 0.0
@@ -88,6 +93,8 @@ class ChannelWorker:
         if arrived or is_due or version != self._version or self._line.inbox.has_verdicts:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
+        if any(news.cursors or any(item.metadata for item in news.invoices) for news in arrived):
+            has_changed |= self._receipts.step(arrived)
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
@@ -107,6 +114,12 @@ class ChannelWorker:
         expects_news = look_at < math.inf or self._capacity.is_asking or self._desk.is_busy
         return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))
 
+    @cached_property
+    def _receipts(self) -> ReceiptWatch:
+        from assent._client.channels.invoices.receipts import ReceiptWatch  # only public routes need it
+
+        return ReceiptWatch(self._ledger, self._line, self._keys)
+
     def _report_leftovers(self, stamp: bytes) -> None:
         """Index and report what a killed process, or a token's revocation, has stored."""
         ledger, index = self._ledger, self._ledger.index
@@ -117,6 +130,8 @@ class ChannelWorker:
     def _check(self, status: Status | None) -> None:
         """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""
         wallet = self._line.wallet
+        if status is not None and status.receipts_end:
+            self._receipts.ask(status.receipts_end)
         if status is None:
             self._health, self._check_at = without_host(wallet, self._health), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:

@@ -27,6 +27,7 @@ class Arrived(Struct, frozen=True):
     expiry: int
     payment_secret: bytes
     total_msat: int
+    metadata: bytes = b""
 
 
 class _Unacceptable(Exception):
@@ -65,8 +66,8 @@ def _read(peeled: Peeled) -> Arrived:
     for number in records:
         if number % 2 == 0 and number not in {AMOUNT, EXPIRY, PAYMENT_DATA, METADATA}:
             raise _invalid(number)
-    total_msat = _number(records, PAYMENT_DATA, 8, start=32)
-    return Arrived(peeled.shared_secret, msat, expiry, records[PAYMENT_DATA][:32], total_msat)
+    total_msat, metadata = _number(records, PAYMENT_DATA, 8, start=32), records.get(METADATA, b"")
+    return Arrived(peeled.shared_secret, msat, expiry, records[PAYMENT_DATA][:32], total_msat, metadata)
 
 
 def _number(records: dict[int, bytes], number: int, size: int, start: int = 0) -> int:

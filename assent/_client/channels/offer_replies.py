@@ -9,7 +9,13 @@ from assent._client.channels.news_line import NewsLine
 from assent._client.file_watch import wake_log_watches
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError, PeerError, one_line
-from cluster.features.channels.protocol.payments import FETCH_MS, AskInvoices, FetchInvoice, News
+from cluster.features.channels.protocol.payments import (
+    FETCH_MS,
+    AskInvoices,
+    FetchInvoice,
+    News,
+    SignInvoices,
+)
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["OfferDesk", "fetch_reply"]
@@ -26,12 +32,13 @@ def fetch_reply(line: NewsLine, request: bytes) -> bytes:
 
 @dataclass(eq=False, slots=True)
 class _Wish:
-    request: bytes
-    results: SimpleQueue[bytes | ClusterError] = field(default_factory=SimpleQueue)
+    asks: FetchInvoice | SignInvoices
+    action: str
+    results: SimpleQueue[News | ClusterError] = field(default_factory=SimpleQueue)
 
 
 class OfferDesk:
-    """Lets any thread fetch over the line of the one thread that watches the record log and calls `step`."""
+    """Lets any thread ask over the line of the one thread that watches the record log and calls `step`."""
 
     def __init__(self, datadir: DataDir) -> None:
         self._datadir, self._wishes = datadir, set[_Wish]()
@@ -45,10 +52,14 @@ class OfferDesk:
 
     def fetch(self, request: bytes) -> bytes:
         """Return or raise what `fetch_reply` does."""
-        self._wishes.add(wish := _Wish(request))
+        return _reply_in(self.ask(FetchInvoice(request), _ACTION, PATIENCE_S))
+
+    def ask(self, asks: FetchInvoice | SignInvoices, action: str, timeout_s: float) -> News:
+        """Return the host's answer. Raise PeerError if there is none, or if the host is too old for `action`."""
+        self._wishes.add(wish := _Wish(asks, action))
         wake_log_watches(self._datadir)
         try:
-            result = wish.results.get(timeout=PATIENCE_S)
+            result = wish.results.get(timeout=timeout_s)
         except Empty:
             self._wishes.discard(wish)
             reason = "the host of the channels does not answer; check that it runs (`assent run`)"
@@ -64,13 +75,11 @@ class OfferDesk:
             self._calls.pop(wish).end()
         for wish in self._wishes.copy():
             if wish not in self._calls:  # a host greets before it answers, which shows its release
-                self._calls[wish] = line.send(
-                    FetchInvoice(wish.request) if line.has_release_14 else AskInvoices(())
-                )
+                self._calls[wish] = line.send(wish.asks if line.has_release_14 else AskInvoices(()))
             try:
                 if (news := line.answer(self._calls[wish])) is None:
                     continue
-                wish.results.put(_reply_in(news) if line.has_release_14 else line.too_old(_ACTION))
+                wish.results.put(news if line.has_release_14 else line.too_old(wish.action))
             except ClusterError as error:
                 wish.results.put(error)
             self._wishes.discard(wish)

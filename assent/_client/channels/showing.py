@@ -46,7 +46,11 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             listed = link.listing(status)
             if not has_service(wallet):
                 with suppress(ClusterError):
-                    catch_up(wallet.ledger, NewsLine(connection, known.wallet), answer_s)
+                    catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
+                    if status.receipts_end:
+                        from assent._client.channels.invoices.receipts import ReceiptWatch
+
+                        ReceiptWatch(wallet.ledger, line, client.keys).catch_up(status.receipts_end, answer_s)
         store_accounts(wallet.ledger, status)
         store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
         if not has_service(wallet):  # or the books could not explain what invoices have brought

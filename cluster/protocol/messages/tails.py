@@ -117,6 +117,8 @@ READS_BLINDED = Field(191, "AboutPayments", "reads_blinded", bool)
 SHOWN_ADDRESS = Field(193, "ChannelPaymentShown", "address", str)
 """The Lightning address, or the host of the LNURL, that the first device claims to have asked for the invoice."""
 
+INVOICE_ROUTE = Field(201, "InvoiceRecord", "route", str)
+
 TOKEN_APP: Field[tuple[bytes, int, int]] = Field(206, "TokenRecord", "app", tuple[bytes, int, int])
 """Makes a token an NWC connection: the app's public key, its daily sum and its fee cap, both in satoshis."""
 
@@ -140,6 +142,7 @@ FIELDS: tuple[Field[Any], ...] = (
     PAYMENT_SOURCE,
     READS_BLINDED,
     SHOWN_ADDRESS,
+    INVOICE_ROUTE,
     TOKEN_APP,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""

@@ -26,8 +26,9 @@ from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
 from policy.profile.wording import shown
 from taproot.invoices import NotProven
+from taproot.spend import Invoice
 
-__all__ = ["issue"]
+__all__ = ["issue", "verified_invoice"]
 
 _LEAD = "no invoice was made"
 
@@ -118,15 +119,15 @@ def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet)
     said = {item.payment_hash: item for each in (*line.take(), news) for item in each.invoices}
     network = line.wallet.charter.network
     return [
-        _verified(new, said.get(new.lock.payment_hash), network, wish, now_ms)
+        _record(verified_invoice(new, said.get(new.lock.payment_hash), network), wish, now_ms)
         for new, wish in zip(asked, wishes, strict=True)
     ]
 
 
-def _verified(
-    asked: NewInvoice, said: InvoiceNews | None, network: str, wish: InvoiceWish, now_ms: int
-) -> InvoiceRecord:
-    """Return the record of an invoice that has exactly the terms that were asked for.
+def verified_invoice(
+    asked: NewInvoice, said: InvoiceNews | None, network: str, metadata: bytes | None = None
+) -> Invoice:
+    """Return an invoice that has exactly the terms that were asked for.
 
     Its payee may be any key: only the members can open the preimage, and only for HTLCs in their own channels.
     """
@@ -142,12 +143,18 @@ def _verified(
     terms = payable.final_delta, invoice.words, payable.description_hash, invoice.expires_s
     if terms != (FINAL_DELTA, asked.note, asked.description_hash, asked.made_s + asked.life_s):
         raise _invalid("has another final delta, description or expiry")
+    if payable.metadata != metadata:
+        raise _invalid("has other metadata")
+    return invoice
+
+
+def _record(invoice: Invoice, wish: InvoiceWish, now_ms: int) -> InvoiceRecord:
     record = InvoiceRecord(
         now_ms,
-        lock.payment_hash,
+        invoice.payment_hash,
         wish.key or "",
         invoice.text,
-        lock.msat,
+        wish.amount_msat,
         wish.note,
         invoice.expires_s * 1000,
     )

@@ -30,7 +30,7 @@ from cluster.features.channels.protocol.payments import (
 from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
-__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "store_news"]
+__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "paid_record", "store_news"]
 
 _LATE_MS = 2 * 86_400_000
 """How long after its expiry an invoice is asked about. HTLCs that came in time may wait 144 blocks for the members."""
@@ -64,16 +64,22 @@ def _proves_payment(item: InvoiceNews) -> bool:
     return item.preimage is not None and hash_of(item.preimage) == item.payment_hash
 
 
+def paid_record(item: InvoiceNews, amount_msat: int, now_ms: int) -> InvoicePaidRecord | None:
+    """Return the record of a payment, or None unless the news has its preimage."""
+    if item.preimage is None or not _proves_payment(item):
+        return None
+    # BOLT 4 lets a payee take up to twice the amount.
+    received_msat = max(amount_msat, min(item.received_msat, 2 * amount_msat))
+    return InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, received_msat)
+
+
 def _ending(ledger: Ledger, item: InvoiceNews) -> InvoicePaidRecord | InvoiceCancelledRecord | None:
     """Return the record that is due for the news of a paid or cancelled invoice."""
     stored, now_ms = ledger.index.invoices.with_hash(item.payment_hash), ledger.now_ms()
     if stored is None or stored.paid is not None:
         return None
-    if item.preimage is not None and _proves_payment(item):
-        amount_msat = stored.record.amount_msat
-        # BOLT 4 lets a payee take up to twice the amount.
-        received_msat = max(amount_msat, min(item.received_msat, 2 * amount_msat))
-        return InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, received_msat)
+    if paid := paid_record(item, stored.record.amount_msat, now_ms):
+        return paid
     return None if stored.cancelled else InvoiceCancelledRecord(now_ms, item.payment_hash, item.lacks_history)
 
 

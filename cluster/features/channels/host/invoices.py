@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -10,6 +10,7 @@ from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.receipts import Receipts
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import (
@@ -43,7 +44,7 @@ _NO_COINS = "the wallet's confirmed coins could not pay for claiming this paymen
 class Issued(Value, frozen=True):
     """One of our invoices. `secret` is its payment secret, and `client` the identity that asked for it.
 
-    One that these records have not had from its start has a `life_s` of 0.
+    One that these records have not had from its start has a `life_s` of 0. Only an unstored one has `metadata`.
     """
 
     asked: NewInvoice
@@ -54,6 +55,7 @@ class Issued(Value, frozen=True):
     received_msat: int = 0
     paid_at_ms: int = 0
     is_cancelled: bool = False
+    metadata: bytes = b""
 
     def news(self) -> InvoiceNews:
         """Return what a client is told."""
@@ -66,6 +68,7 @@ class Issued(Value, frozen=True):
             self.paid_at_ms,
             is_cancelled=self.is_cancelled,
             lacks_history=self.is_cancelled and not self.asked.life_s,
+            metadata=self.metadata,
         )
 
 
@@ -76,6 +79,7 @@ class Invoices:
         self._wallet, self._hints = wallet, hints
         self._shelf = wallet.shelves.add_packed(INVOICES, Issued)
         self.stored_together = self._shelf.together
+        self.receipts = Receipts(wallet.shelves)
         self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 
@@ -171,6 +175,12 @@ class Invoices:
             )
         self._unpaid.use(client, 1, now_ms)
 
+    def keep(self, accepted: Iterable[Issued]) -> None:
+        """Store the unstored invoices that the next entry accepts."""
+        with self.stored_together():
+            for issued in accepted:
+                self._shelf.put(issued, issued.asked.lock.payment_hash, is_open=False)
+
     def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
         """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""
         unknown = Issued(NewInvoice(accepted.invoice, 0, 0), b"", b"", "")
@@ -179,8 +189,11 @@ class Invoices:
             msat, now_ms = sum(part.msat for part in accepted.parts), self._wallet.context.turn.now.wall_ms
             paid = replace(issued, preimage=preimage, received_msat=msat, paid_at_ms=now_ms)
             self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
-            if paid.client:
+            if paid.metadata:
+                self.receipts.add(paid.client, accepted.invoice.payment_hash)
+            elif paid.client:
                 self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
+            if paid.client:
                 self._untold.setdefault(paid.client, []).append(paid.news())
 
     def tell_clients(self) -> None:
@@ -197,29 +210,31 @@ class Invoices:
             if known.asked != new:
                 raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
             return known
-        if not any(map(queries.is_usable, wallet.records.state.channels)):
-            raise Refusal(
-                Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
-            )
-        if not capacity.is_small(lock.msat) and wallet.members.channels_covered() == 0:
-            raise Refusal(Trouble.NO_COINS, f"{_NO_COINS}; {wallet.members.coins_advice(1)}")
+        check_receivable(wallet, lock.msat)
         self._use_allowance(client)
-        check_invoice_lock(wallet.group.key, lock)
-        key, secret = wallet.context.key, wallet.context.turn.random()
-        assert key is not None
-        terms = invoices.InvoiceTerms(
-            lock.msat,
-            lock.payment_hash,
-            secret,
-            new.made_s,
-            new.life_s,
-            new.note,
-            paths,
-            description_hash=new.description_hash,
-        )
-        try:
-            issued = Issued(new, client, secret, invoices.write_invoice(key, wallet.group.network, terms))
-        except ValueError as fault:
-            raise Refusal(Trouble.BAD_REQUEST, f"the invoice cannot be written: {fault}") from None
+        secret = wallet.context.turn.random()
+        issued = Issued(new, client, secret, signed_text(wallet, new, secret, paths))
         self._shelf.put(issued, lock.payment_hash, is_open=False)
         return issued
+
+
+def check_receivable(wallet: WalletParts, msat: int) -> None:
+    """Raise Refusal if the wallet lacks a channel, or the coins, for being paid this amount."""
+    if not any(map(queries.is_usable, wallet.records.state.channels)):
+        raise Refusal(Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first")
+    if not capacity.is_small(msat) and wallet.members.channels_covered() == 0:
+        raise Refusal(Trouble.NO_COINS, f"{_NO_COINS}; {wallet.members.coins_advice(1)}")
+
+
+def signed_text(
+    wallet: WalletParts, new: NewInvoice, secret: bytes, paths: invoices.Hints, metadata: bytes = b""
+) -> str:
+    """Return a new invoice's text. Raise Refusal if its lock or its terms are invalid."""
+    check_invoice_lock(wallet.group.key, new.lock)
+    assert wallet.context.key is not None
+    head = new.lock.msat, new.lock.payment_hash, secret, new.made_s, new.life_s, new.note, paths
+    terms = invoices.InvoiceTerms(*head, description_hash=new.description_hash, metadata=metadata)
+    try:
+        return invoices.write_invoice(wallet.context.key, wallet.group.network, terms)
+    except ValueError as fault:
+        raise Refusal(Trouble.BAD_REQUEST, f"the invoice cannot be written: {fault}") from None

@@ -16,18 +16,21 @@ from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.settlements import Settlements
+from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
     AskNeeds,
     AskPayments,
     AskQuote,
+    AskReceipts,
     CancelInvoices,
     ConfirmBooked,
     InvoiceNews,
     PayInvoices,
     PaymentAsks,
     RestoreInvoices,
+    SignInvoices,
 )
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import Message
@@ -48,7 +51,8 @@ class Money:
         self.hints = Hints(wallet)
         self.invoices = Invoices(wallet, self.hints)
         self.bookings = Bookings(wallet, self.invoices)
-        self._receiver = Receiver(wallet, self.invoices)
+        self._unstored = Unstored(wallet, self.hints)
+        self._receiver = Receiver(wallet, self.invoices, self._unstored)
         self._fees = FeeFollower(wallet)
         self.settlements = Settlements(wallet)
         self._refill_at_ms = 0
@@ -67,30 +71,35 @@ class Money:
 
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
-        wallet = self._wallet
+        wallet, cursors = self._wallet, None
         if isinstance(asks, ConfirmBooked):
             self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
             send_news(wallet, message, blank_news(wallet))
             return None
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | CancelInvoices):
+        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | AskReceipts | CancelInvoices):
             ask_upgrade(wallet)
         if isinstance(asks, AskQuote | AskNeeds | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self.invoices.news(payment_hash) for payment_hash in asks.hashes]
+        elif isinstance(asks, AskReceipts):
+            hashes, end = self.invoices.receipts.page(message.header.sender, asks.after)
+            news, cursors = list(map(self.invoices.news, hashes)), (asks.after, end)
         elif isinstance(asks, CancelInvoices):
             news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
             news = self.invoices.restore(asks.invoices, message.header.sender)
-        elif self._can_be_paid():
+        elif not self._can_be_paid():
+            return None  # the client asks again
+        elif isinstance(asks, SignInvoices):
+            news = self._unstored.sign(asks.invoices, message.header.sender)
+        else:
             self._held.append((message, tuple(self.invoices.add(asks.invoices, message.header.sender))))
             wallet.rounds.call_roll()
             return self._send_held()
-        else:
-            return None  # the client asks again
-        send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
+        send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news), cursors=cursors))
         return None
 
     def take_report(self, member: int, report: Report) -> None:
@@ -110,7 +119,7 @@ class Money:
         if now_ms >= self._refill_at_ms:
             self._refill_at_ms = now_ms + REFILL_MS
             self._wallet.log.wake()
-        with self.invoices.stored_together():
+        with self.invoices.stored_together(), self.invoices.receipts.stored_together():
             self._wallet.opener.run(now_ms)
         return self.payer.run(now_ms)
 
@@ -145,6 +154,7 @@ class Money:
         self._wallet.onions.tidy(self._wallet.records.state)
         self.hints.tidy()
         if proof is None:
+            self._unstored.void_all()
             self._mark_paid_before()
         self.settlements.follow(before, proof)
         self.payer.certified(before, proof)

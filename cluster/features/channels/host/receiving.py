@@ -11,9 +11,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.invoices import Invoices
+from cluster.features.channels.host.invoices import Invoices, Issued
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.updates import htlc_of
 from cluster.protocol.machine.step import Notice
 from lightning.log import capacity, fee_rates, queries
@@ -78,8 +79,8 @@ def _is_whole(parts: Sequence[_Part]) -> bool:
 class Receiver:
     """The decisions on the HTLCs that are neither accepted nor failed in the log."""
 
-    def __init__(self, wallet: WalletParts, invoices: Invoices) -> None:
-        self._wallet, self._invoices = wallet, invoices
+    def __init__(self, wallet: WalletParts, invoices: Invoices, unstored: Unstored) -> None:
+        self._wallet, self._invoices, self._unstored = wallet, invoices, unstored
         self._open: dict[_Key, _Part | Failure] = {}
         self._warned_at_tip = 0
         self._peeled: dict[bytes, dict[Htlc, _Part | None]] = {}
@@ -121,9 +122,10 @@ class Receiver:
         for accept, refusal in entry.add_each(list(paying)):
             # Room comes back as soon as the HTLCs that are accepted now are settled.
             if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):
-                self._hold(paying[accept])
+                self._hold(paying.pop(accept))
             else:
-                self._reject(paying[accept], tip)
+                self._reject(paying.pop(accept), tip)
+        self._invoices.keep(filter(None, (self._described(parts[0]) for parts in paying.values())))
 
     def expected(self, hosted: Hosted) -> Iterator[bytes]:
         """Yield the hashes of the invoices that we would accept, were the channel's new HTLCs irrevocable."""
@@ -222,9 +224,16 @@ class Receiver:
         is_talking = self._wallet.channels[channel_id].is_talking
         return is_talking and fee_rates.excess(known_channel(state, channel_id)) is None
 
+    def _described(self, part: _Part) -> Issued | None:
+        metadata, secret = part.arrived.metadata, part.arrived.payment_secret
+        return self._unstored.find(part.htlc.payment_hash, metadata, secret) if metadata else None
+
     def _payable(self, state: State, part: _Part) -> InvoiceLock | None:
         """Return the lock of the invoice that a part pays, unless that is unknown, not open or for another sum."""
         issued, arrived = self._invoices.find(part.htlc.payment_hash), part.arrived
+        # A restored host may have stored an unstored invoice, and have missed its payment.
+        if issued is None or (issued.metadata and not issued.preimage and not issued.is_cancelled):
+            issued = self._described(part)
         if (
             issued is None
             or issued.preimage

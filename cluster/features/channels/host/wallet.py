@@ -213,7 +213,8 @@ class HostedWallet:
         status = replace(
             status, acceptance=self.inviter.account(), settlements=self.money.settlements.shown()
         )
-        return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
+        end = self.money.invoices.receipts.end(message.header.sender)
+        return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses, receipts_end=end)
 
     def answer_payments(self, asks: PaymentAsks | FetchInvoice, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""

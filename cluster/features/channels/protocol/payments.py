@@ -22,6 +22,7 @@ MAX_SCREENED = 48
 """The most invoices in `AskNeeds`, so that the longest fit one message."""
 
 InvoiceText = Annotated[str, Meta(max_length=7_089)]
+Cursor = Annotated[bytes, Meta(max_length=32)]
 
 
 class AskQuote(Value, frozen=True, tag="quote"):
@@ -79,6 +80,27 @@ class AddInvoices(Value, frozen=True, tag="add-invoices"):
     invoices: Annotated[tuple[NewInvoice, ...], Meta(max_length=MAX_BATCH)]
 
 
+class UnstoredInvoice(Value, frozen=True):
+    """An invoice whose other terms are in its `metadata`."""
+
+    payment_hash: Bytes32
+    metadata: bytes
+    note: str = ""
+    description_hash: Bytes32 | None = None
+
+
+class SignInvoices(Value, frozen=True, tag="sign-invoices"):
+    """Asks a host of revision 9 to sign invoices, and to store only those that are paid."""
+
+    invoices: Annotated[tuple[UnstoredInvoice, ...], Meta(max_length=MAX_BATCH)]
+
+
+class AskReceipts(Value, frozen=True, tag="ask-receipts"):
+    """Asks a host whose status has a `receipts_end` for the next of this client's paid unstored invoices."""
+
+    after: Cursor
+
+
 class AskInvoices(Value, frozen=True, tag="ask-invoices"):
     """Asks for the news of the invoices with these hashes."""
 
@@ -120,6 +142,8 @@ PaymentAsks = (
     | PayInvoices
     | AskPayments
     | AddInvoices
+    | SignInvoices
+    | AskReceipts
     | AskInvoices
     | RestoreInvoices
     | CancelInvoices
@@ -191,6 +215,7 @@ class InvoiceNews(Value, frozen=True):
     is_cancelled: Annotated[bool, SINCE_14] = False
     lacks_history: Annotated[bool, SINCE_14] = False
     """True if a cancelled invoice is older than the host's records, which therefore miss any earlier payment."""
+    metadata: Annotated[bytes, SINCE_14] = b""
 
 
 class Quote(Value, frozen=True):
@@ -226,6 +251,8 @@ class News(Value, frozen=True):
     """Set while too few members read blinded invoices. They could not even state that such a request has lapsed."""
     offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
+    cursors: Annotated[tuple[Cursor, Cursor] | None, SINCE_14] = None
+    """In answer to `AskReceipts`, its cursor and the one after `invoices`."""
 
 
 class PaymentRequest(Value, frozen=True):

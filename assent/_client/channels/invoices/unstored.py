@@ -1,0 +1,79 @@
+"""Makes invoices that nobody stores until they are paid. The client knows one again by its MAC in the metadata."""
+
+from __future__ import annotations
+
+import hmac
+import os
+import time
+from collections.abc import Callable, Sequence
+from hashlib import sha256
+from typing import NamedTuple
+
+from assent._client.channels.invoices.invoicing import verified_invoice
+from cluster.errors import ClusterError
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.payments import (
+    InvoiceNews,
+    NewInvoice,
+    News,
+    SignInvoices,
+    UnstoredInvoice,
+)
+from cluster.features.channels.protocol.unstored import LIFE_S, MAC_BYTES, MAX_ROUTE_BYTES, Metadata
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.wallets.wallet import Wallet
+from curve import tagged_hash
+from lightning.preimages import make_invoice_lock
+from taproot.spend import Invoice
+
+__all__ = ["UnstoredWish", "mac_key", "mac_of", "sign_unstored"]
+
+_TAG = "assent/unstored/client"
+
+
+class UnstoredWish(NamedTuple):
+    """An invoice to make. `route` names its receipt in the books, and the payer can read it too."""
+
+    amount_msat: int
+    route: str
+    description: str = ""
+    description_hash: bytes | None = None
+
+
+def mac_key(keys: ConnectionKeys, wallet_id: bytes) -> bytes:
+    """Derive the client's key for one wallet's metadata. Ed25519 is deterministic, and this signature stays secret."""
+    return tagged_hash(_TAG, keys.identity().sign(_TAG.encode() + wallet_id))
+
+
+def mac_of(key: bytes, terms: Metadata) -> bytes:
+    """Return the MAC over the payment hash and all other fields."""
+    return hmac.digest(key, terms.lock.payment_hash + terms.packed()[MAC_BYTES:], "sha256")[:MAC_BYTES]
+
+
+def sign_unstored(
+    ask: Callable[[SignInvoices], News], keys: ConnectionKeys, wallet: Wallet, wishes: Sequence[UnstoredWish]
+) -> list[Invoice | ClusterError]:
+    """Return the verified invoice or the error for each of up to 128 wishes, by one question to the host."""
+    key, group, now_s = mac_key(keys, wallet.wallet_id), group_of(wallet), int(time.time())
+    asked: dict[UnstoredInvoice, NewInvoice] = {}
+    for msat, route, description, hashed in wishes:
+        lock, note = make_invoice_lock(group.key, msat, os.urandom(32)), "" if hashed else description
+        terms = Metadata(lock, now_s + LIFE_S, _shortened(route.encode()))
+        metadata = terms._replace(mac=mac_of(key, terms)).packed()
+        asked[UnstoredInvoice(lock.payment_hash, metadata, note, hashed)] = NewInvoice(
+            lock, now_s, LIFE_S, note, hashed
+        )
+    news, results = ask(SignInvoices(tuple(asked))), list[Invoice | ClusterError]()
+    said = {item.payment_hash: item for item in news.invoices}
+    for sent, new in asked.items():
+        item = said.get(sent.payment_hash, InvoiceNews(sent.payment_hash, refused=news.refused))
+        try:
+            results.append(verified_invoice(new, item, group.network, sent.metadata))
+        except ClusterError as error:
+            results.append(error)
+    return results
+
+
+def _shortened(route: bytes) -> bytes:
+    ending = f"~{sha256(route).hexdigest()[:8]}".encode()
+    return route if len(route) <= MAX_ROUTE_BYTES else route[: MAX_ROUTE_BYTES - len(ending)] + ending

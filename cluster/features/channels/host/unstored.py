@@ -1,0 +1,89 @@
+"""Signs invoices without storing them, and knows them again by their payment secret, which is the host's MAC."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Callable, Sequence
+from functools import cache
+
+from cluster.features.channels.host.allowances import Allowances
+from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.invoices import Issued, check_receivable, signed_text
+from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.payments import InvoiceNews, NewInvoice, PayTrouble, UnstoredInvoice
+from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
+from curve import SecretScalar
+from lightning import invoices
+from lightning.log import queries
+from lightning.values import Refusal
+
+MAX_SIGNED, SIGN_EVERY_MS = 20_000, 2
+"""A client's allowance of signatures, which is apart from that of its stored invoices."""
+
+_GAP = b"height"
+
+
+class Unstored:
+    """The unstored invoices of a wallet."""
+
+    def __init__(self, wallet: WalletParts, hints: Hints) -> None:
+        self._wallet, self._hints = wallet, hints
+        self._signatures, self._gap = Allowances(MAX_SIGNED, SIGN_EVERY_MS), wallet.shelves.add("gap", int)
+
+    def sign(self, asked: Sequence[UnstoredInvoice], client: bytes) -> list[InvoiceNews]:
+        """Return the news of each invoice. Raise Refusal if none could be paid, or the client asks too often."""
+        if not self._wallet.log.is_working:
+            raise self._wallet.log.obstacle()
+        if not self._signatures.has_left(client, now_ms := self._wallet.context.now_ms):
+            raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices; try again in a second")
+        self._signatures.use(client, len(asked), now_ms)
+        paths = cache(self._paths)
+        return [self._sign(each, client, paths) for each in asked]
+
+    def find(self, payment_hash: bytes, metadata: bytes, secret: bytes) -> Issued | None:
+        """Return the invoice that an onion describes, if we signed it for a client that is still in the roster.
+
+        Without this check anybody could pay to a lock that does not open, which closes the channel.
+        """
+        for client in (entry.identity for entry in self._wallet.context.roster.clients):
+            if hmac.compare_digest(secret, self._secret(client, payment_hash, metadata)):
+                return Issued(
+                    _terms(UnstoredInvoice(payment_hash, metadata)), client, secret, "", metadata=metadata
+                )
+        return None
+
+    def void_all(self) -> None:
+        """Change the MAC, since the entries of the log that this host has missed may have paid any invoice."""
+        self._gap.put(self._wallet.records.state.height, _GAP, is_open=True)
+
+    def _secret(self, client: bytes, payment_hash: bytes, metadata: bytes) -> bytes:
+        # Not the node key, which every former host knows.
+        key, gap = self._wallet.context.own_key, self._gap.open.get(_GAP, 0).to_bytes(8)
+        assert key is not None
+        terms = self._wallet.group.wallet_id + gap + client + payment_hash + metadata
+        mac_key = SecretScalar.derive("assent/unstored/host", key.secret)
+        return hmac.digest(mac_key.expose(), terms, "sha256")
+
+    def _sign(
+        self, asked: UnstoredInvoice, client: bytes, paths: Callable[[int], invoices.Hints]
+    ) -> InvoiceNews:
+        try:
+            new, secret = _terms(asked), self._secret(client, asked.payment_hash, asked.metadata)
+            text = signed_text(self._wallet, new, secret, paths(new.lock.msat), asked.metadata)
+        except Refusal as refusal:
+            return InvoiceNews(asked.payment_hash, refused=shown(refusal))
+        return InvoiceNews(asked.payment_hash, text)
+
+    def _paths(self, msat: int) -> invoices.Hints:
+        check_receivable(self._wallet, msat)
+        if msat > (most := sum(map(queries.receivable_msat, self._wallet.records.state.channels))):
+            reason = f"the channels can receive {most:,} msat, and not {msat:,}; get more inbound capacity"
+            raise Refusal(PayTrouble.NO_CAPACITY, reason)
+        return self._hints.paths(self._hints.choose(msat))
+
+
+def _terms(asked: UnstoredInvoice) -> NewInvoice:
+    if (terms := read_metadata(asked.payment_hash, asked.metadata)) is None:
+        raise Refusal(Trouble.BAD_REQUEST, "the invoice's metadata is malformed")
+    return NewInvoice(terms.lock, terms.expires_s - LIFE_S, LIFE_S, asked.note, asked.description_hash)

@@ -1,0 +1,39 @@
+"""The `payment_metadata` of an unstored invoice, by which its payer brings back all that host and client need."""
+
+from __future__ import annotations
+
+import struct
+from typing import NamedTuple
+
+from frost.locks import LOCK_SIZE
+from lightning.preimages import InvoiceLock
+
+LIFE_S = 600
+MAC_BYTES = 16
+
+MAX_ROUTE_BYTES = 43
+"""With the other fields this makes 200 bytes, which lnd and LDK carry."""
+
+_HEAD = struct.Struct(f">{MAC_BYTES}s{LOCK_SIZE}sQI")
+
+
+class Metadata(NamedTuple):
+    """The terms of one invoice. `mac` is the client's, over the other fields and the wallet."""
+
+    lock: InvoiceLock
+    expires_s: int
+    route: bytes
+    mac: bytes = b""
+
+    def packed(self) -> bytes:
+        """Return the field's bytes. They leave out the payment hash, which the HTLC has."""
+        return _HEAD.pack(self.mac, self.lock.lock, self.lock.msat, self.expires_s) + self.route
+
+
+def read_metadata(payment_hash: bytes, data: bytes) -> Metadata | None:
+    """Parse the field without authenticating it. Return None if it is malformed."""
+    if not 0 < len(data) - _HEAD.size <= MAX_ROUTE_BYTES:
+        return None
+    mac, lock, msat, expires_s = _HEAD.unpack_from(data)
+    terms = Metadata(InvoiceLock(payment_hash, msat, lock), expires_s, data[_HEAD.size :], mac)
+    return terms if expires_s >= LIFE_S else None
