@@ -11,10 +11,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import msgspec
 from websockets.sync.client import connect
+from worlds.waiting import PATIENCE_S
 
 from assent.http.nwc.nostr import Conversation, NostrEvent
 from curve import SecretScalar
-from worlds.waiting import PATIENCE_S
 
 INFO, REQUEST, RESPONSE, NOTIFICATION_04, NOTIFICATION_44 = 13194, 23194, 23195, 23196, 23197
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import cache
+from contextlib import closing, contextmanager
+from functools import cache, partial
 
 from assent._client.channels.host_link import channel_wallet
 from assent._client.channels.offer_replies import OfferDesk
@@ -12,6 +12,8 @@ from assent._client.public_config import PublicConfig
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet
 from assent.events import Event, Progress
+from assent.http.nwc.methods import Methods
+from assent.http.nwc.relay import Relay
 from assent.http.server import listening_socket, needing_extra, running
 from assent.http.unstored_intake import UnstoredIntake
 from chain.connector import join_address
@@ -52,11 +54,13 @@ def serving_public(
     if config.paywall or config.addresses:  # apps have wallets of their own
         intake()
     app = PublicApp(progress, config, keys.macaroon_key(), lambda wish: intake().submit(wish))
-    connections = Connections(app, None)
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
-        running(progress, "public", connections.accept(listener)),
+        closing(Methods(progress, datadir, keys)) as methods,
     ):
-        port = listener.getsockname()[1]
-        progress(PublicListening(f"http://{join_address(config.host, port)}"))
-        yield port
+        relay = Relay(progress, datadir, keys, methods)
+        connections = Connections(partial(relay.route, app), None)
+        with running(progress, "public", relay.run(connections.accept(listener))):
+            port = listener.getsockname()[1]
+            progress(PublicListening(f"http://{join_address(config.host, port)}"))
+            yield port
