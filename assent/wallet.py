@@ -263,7 +263,7 @@ class Wallet(WalletAccess):
         max_fee_sats: int | None = None,
         life_s: int | None = None,
     ) -> str:
-        """Return a new secret link to this channel wallet, as `assent token create --nwc`. This needs the passphrase."""
+        """Return a new secret link to this wallet, as `assent token create --nwc`. This needs the passphrase."""
         numbers = {"daily_sats": daily_sats, "max_fee_sats": max_fee_sats, "life_s": life_s}
         check_type(int, **{key: value for key, value in numbers.items() if value is not None})
         check_type(str, name=name)

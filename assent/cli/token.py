@@ -50,7 +50,7 @@ _THIEF_CAN = {
 _APP_CAN = {
     Scope.READ: "read the channels' balance, and its own payments and invoices",
     Scope.RECEIVE: "create invoices",
-    Scope.PAY: "spend {0.daily_sats:,} sat in 24 hours, with at most {0.max_fee_sats:,} sat of it for each fee",
+    Scope.PAY: "spend {0.daily_sats:,} sat in 24 hours with fees, each fee up to {0.max_fee_sats:,} sat",
 }
 
 

@@ -89,14 +89,13 @@ def survey_token(
         of_machine = tuple(_worst(machine, window) for window in windows)
         if daily_sats:
             links = [Thefts(members, wallet, channels, nows) for nows in clients]
-            of_links = {window: _by_links(_worst(links, window), daily_sats) for window in windows}
+            of_links = {window: _by_links(links, window, daily_sats) for window in windows}
     return TokenSurvey(losses, unchecked(every), of_links, of_machine)
 
 
-def _by_links(loss: TokenLoss, daily_sats: int) -> int | None:
-    most = min(
-        _size(loss.to_anyone_sats) + _size(loss.fees_sats), daily_sats * _size(times_within(DAY, loss.window))
-    )
+def _by_links(thefts: list[Thefts], window: Window, daily_sats: int) -> int | None:
+    allowed = max(_size(theft.worst(frozenset(), window).total_sats) for theft in thefts)
+    most = min(allowed, daily_sats * _size(times_within(DAY, window)))
     return most if most < MAX_MONEY_SATS else None
 
 
