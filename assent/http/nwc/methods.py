@@ -199,8 +199,8 @@ class Methods:
                             connection,
                             msgspec.json.encode({"notification_type": kind, "notification": shown}),
                         )
-            since_ms = now_ms
             if not has_events:
+                since_ms = now_ms
                 await asyncio.wait([commit])
 
     def _session(self, wallet: SyncedWallet) -> ClientSession:

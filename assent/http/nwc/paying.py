@@ -84,7 +84,7 @@ class Payer:
         while True:
             shown, change = await self.look(token, invoice.payment_hash)
             if shown is None or shown.state == "failed":
-                raise refusal or _failure(shown.failure_reason if shown else "")
+                raise AppError(*(refusal or _failure(shown.failure_reason if shown else "")))
             refusal = None
             if shown.preimage:
                 fee_due_s = fee_due_s or time.monotonic() + _FEE_S
@@ -96,22 +96,20 @@ class Payer:
 
     def _start(
         self, wallet: SyncedWallet, token: TokenRecord, key: str, invoice: Invoice, msat: object
-    ) -> AppError | None:
-        """Store a payment, or return why not. Raise if it is uncertain whether one is stored."""
+    ) -> tuple[str, str] | None:
+        """Store a payment, or return a code and why not. Raise if it is uncertain whether one is stored."""
         ledger, order = (
             wallet.ledger,
             Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name),
         )
         if not _remember(ledger, key):
-            return AppError("PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one")
+            return "PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one"
         try:
             order = channel_order(order, invoice.text, wallet.book.wallet.network)
         except UsageError as error:
             return _refusal(error)
         if msat not in (None, 0, invoice.amount_msat, str(invoice.amount_msat)):
-            return AppError(
-                "PAYMENT_FAILED", f"the invoice is for {invoice.amount_msat:,} msat; leave out `amount`"
-            )
+            return "PAYMENT_FAILED", f"the invoice is for {invoice.amount_msat:,} msat; leave out `amount`"
         assert ledger.party is not None  # the service runs on a client
         authority = Authority(self._identity, ledger.party.need_roster().cluster_id, ledger.wallet_id)
         [result] = accept(wallet, authority, [Submission(order, token)], CHANNEL_INTAKE)
@@ -126,16 +124,14 @@ def _remember(ledger: Ledger, key: str) -> bool:
     return bool(added)
 
 
-def _refusal(error: ClusterError) -> AppError:
+def _refusal(error: ClusterError) -> tuple[str, str]:
     if error.code.startswith("invoice-already-"):  # its text describes somebody else's payment
-        return AppError("PAYMENT_FAILED", "this invoice is paid or being paid, but not by this connection")
+        return "PAYMENT_FAILED", "this invoice is paid or being paid, but not by this connection"
     if failure_of(error).event is not None:
         raise error
-    return AppError(_CODES.get(error.code, "PAYMENT_FAILED"), str(error))  # LNbits takes OTHER as pending
+    return _CODES.get(error.code, "PAYMENT_FAILED"), str(error)  # LNbits takes OTHER as pending
 
 
-def _failure(reason: str) -> AppError:
+def _failure(reason: str) -> tuple[str, str]:
     lacks_funds = "payment-no-capacity" in reason or "payment-no-channel" in reason
-    return AppError(
-        "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"nothing was paid: {reason}"
-    )
+    return "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"nothing was paid: {reason}"
