@@ -19,6 +19,7 @@ from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.channels.receivable import theft_warning
 from assent._client.file_watch import FileWatch
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
@@ -81,7 +82,7 @@ class ChannelWorker:
         """Take a round without waiting for the network. Return True while a payment or an answer is awaited."""
         self._line.connection.poll()
         arrived, stamp = self._line.take(), log_stamp(self._datadir)
-        self._desk.step(self._line)
+        self._desk.step(self._line, lambda: theft_warning(self._wallet))
         is_due, has_changed = time.monotonic() >= self._look_at, False
         if is_due and stamp != self._indexed:
             self._indexed = stamp

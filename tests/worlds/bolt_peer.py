@@ -109,11 +109,12 @@ class BoltPeer:
             self._add(msat, fresh(), 500, b"\x00\x04" + fresh()[:2] * 682)
         self._sign()
 
-    def pay(self, invoice, expiry, *parts_msat, total_msat=None, secret=None, sign=True):
+    def pay(self, invoice, expiry, *parts_msat, total_msat=None, secret=None, metadata=None, sign=True):
         """Add HTLCs for an invoice of the host, by default one for its amount. Return their ids."""
         payable, ids = read_payable(invoice, self.network.chain), []
         for msat in parts_msat or (payable.msat,):
-            payload = final_payload(msat, expiry, secret or payable.secret, total_msat or payable.msat)
+            data = payable.metadata if metadata is None else metadata
+            payload = final_payload(msat, expiry, secret or payable.secret, total_msat or payable.msat, data)
             onion = wrap([(payable.payee, payload)], payable.payment_hash, scalar(number()))
             ids.append(self._add(msat, payable.payment_hash, expiry, onion.packet))
             self._onion_secrets[ids[-1]] = onion.secrets

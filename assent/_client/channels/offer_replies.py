@@ -1,14 +1,15 @@
-"""Has the host carry an invoice request to an offer's issuer. The reply is not verified here."""
+"""Has the host carry a request to an offer's issuer, or sign unstored invoices. No reply is verified here."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from queue import Empty, SimpleQueue
 
 from assent._client.channels.news_line import NewsLine
 from assent._client.file_watch import wake_log_watches
 from cluster.devices.host_call import HostCall
-from cluster.errors import ClusterError, PeerError, one_line
+from cluster.errors import ClusterError, PeerError, Refused, one_line
 from cluster.features.channels.protocol.payments import (
     FETCH_MS,
     AskInvoices,
@@ -68,8 +69,8 @@ class OfferDesk:
             raise result
         return result
 
-    def step(self, line: NewsLine) -> None:
-        """Send the new requests, and hand out the answers, without waiting."""
+    def step(self, line: NewsLine, theft: Callable[[], str] = str) -> None:
+        """Send the new requests, and hand out the answers, without waiting. `theft` says why nobody should pay us."""
         before, self._addressee = self._addressee, (line, line.host, line.has_release_14)
         for wish in [each for each in self._calls if each not in self._wishes or before != self._addressee]:
             self._calls.pop(wish).end()
@@ -79,6 +80,8 @@ class OfferDesk:
             try:
                 if (news := line.answer(self._calls[wish])) is None:
                     continue
+                if isinstance(wish.asks, SignInvoices) and (warning := theft()):
+                    raise Refused(warning, code="wallet-unsafe")
                 wish.results.put(news if line.has_release_14 else line.too_old(wish.action))
             except ClusterError as error:
                 wish.results.put(error)

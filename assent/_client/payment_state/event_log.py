@@ -131,6 +131,7 @@ class EventInvoice(Struct, frozen=True):
     note: str
     amount_msat: int
     preimage: str
+    route: str | None = None
 
 
 class WalletEvent(Struct, frozen=True):

@@ -18,6 +18,7 @@ from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.payment_events import payment_updates, store_updates
 from assent._client.payment_state.queue import Stage
 from assent._client.records import wallets_of_client
+from cluster.protocol.messages.tails import INVOICE_ROUTE
 from taproot import Network
 
 __all__ = ["Reporter", "record_events"]
@@ -132,9 +133,8 @@ class Reporter:
 
 def _invoice_ended(invoice: StoredInvoice) -> Change:
     record, preimage = invoice.record, b"" if invoice.paid is None else invoice.paid.preimage
-    ended = EventInvoice(
-        record.payment_hash.hex(), record.key or None, record.note, record.amount_msat, preimage.hex()
-    )
+    facts = record.payment_hash.hex(), record.key or None, record.note, record.amount_msat, preimage.hex()
+    ended = EventInvoice(*facts, INVOICE_ROUTE.get(record))
     if invoice.paid is None:
         return Change(EventType.INVOICE_CANCELLED, cancelled_invoice=ended)
     return Change(EventType.INVOICE_PAID, invoice=ended)

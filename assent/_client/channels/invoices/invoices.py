@@ -19,7 +19,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.protocol.inputs.destinations import parse_invoice
-from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN
+from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_ROUTE, INVOICE_TOKEN
 from policy.profile.wording import shown
 from taproot.invoices import is_lightning
 
@@ -61,6 +61,7 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     The preimage proves `amount_msat`. What `received_msat` has beyond that is the host's unverified account.
     `theft` is set only by a call that creates the invoice or repeats its key, and is then as in `NewAddress`.
     `doubt` says why a cancelled invoice may have been paid before, and is usually empty.
+    `route` names the public route that made it. Such an invoice is stored only once paid, and without its text.
     """
 
     wallet: str
@@ -78,6 +79,7 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     theft: str = ""
     description_hash: str | None = None
     doubt: str = ""
+    route: str | None = None
 
 
 def create_invoice(client: ClientSession, wallet: SyncedWallet, wish: InvoiceWish) -> tuple[OwnInvoice, bool]:
@@ -194,7 +196,9 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
         invoice = parse_invoice(name, wallet.book.wallet.network)
         stored = index.with_hash(invoice.payment_hash)
         # Anybody can write an invoice with one of our hashes and another amount. A deleted text was not paid.
-        if stored is not None and stored.record.invoice != invoice.text:
+        if stored is not None and INVOICE_ROUTE.get(stored.record):
+            stored = stored if stored.record.amount_msat == invoice.amount_msat else None
+        elif stored is not None and stored.record.invoice != invoice.text:
             stored = None if stored.record.invoice or stored.paid else stored
     elif stored is None and _HASH.fullmatch(name.lower()):
         matches = index.starting_with(name.lower())
@@ -228,4 +232,5 @@ def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
         preimage=None if paid is None else paid.preimage.hex(),
         description_hash=None if hashed is None else hashed.hex(),
         doubt=_DOUBT if paid is None and stored.cancelled and stored.cancelled.lacks_history else "",
+        route=INVOICE_ROUTE.get(record),
     )
