@@ -71,7 +71,9 @@ class TextConnection:
         """Return True if no data arrives within `for_s` seconds."""
         pending = self._socket.pending() if isinstance(self._socket, ssl.SSLSocket) else 0
         with parsing_reply(self.where):
-            return not (self._buffer or pending or select.select([self._socket], [], [], for_s)[0])
+            poll = select.poll()  # `select` fails once a flood of connections has taken 1,024 descriptors
+            poll.register(self._socket, select.POLLIN)
+            return not (self._buffer or pending or poll.poll(1000 * max(0.0, for_s)))
 
     def receive(self, end: float) -> bytes:
         """Return the next line. Raise ChainFault if none arrives before the `time.monotonic()` deadline `end`."""
