@@ -62,6 +62,7 @@ nav:
           - guides/pay-an-invoice.md
           - guides/hold-a-channel.md
           - guides/be-paid.md
+          - guides/sell-a-page.md
           - guides/fund-an-lnd-channel.md
       - Programs:
           - guides/tokens.md

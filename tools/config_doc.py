@@ -196,6 +196,7 @@ SERVICE_SECTIONS = {
         "`assent service configure` checks and changes the file.",
         {
             "http": ("off", "The [HTTP API](#http): `true`, a port on loopback, `IP:PORT`, or a mapping."),
+            "public": ("off", "The [public listener](#public)."),
             "batch_every": (
                 f"`{ServiceConfig().batch_every_s}s`",
                 "How long payments with `batch: true` are collected, from `1s` to `12h`.",
@@ -227,6 +228,47 @@ SERVICE_SECTIONS = {
         },
         "client",
         "http:\n  listen: 0.0.0.0:8733\n  certificate: /etc/assent/api.pem\n  key: /etc/assent/api.key",
+    ),
+    "public": Section(
+        "public",
+        "The listener for [a paywall, Lightning addresses](../guides/sell-a-page.md) and apps.",
+        {
+            "url": (
+                _REQUIRED,
+                "The reverse proxy's URL, without a path. `http://` is for loopback and onion services.",
+            ),
+            "listen": ("`127.0.0.1:8734`", "A port, or a loopback address and a port."),
+            "wallet": ("the only one", "The channel wallet of the paywall and the addresses."),
+            "invoices_per_second": ("`20`", "For each path or address, from 10 to 100000."),
+            "allow_tiny_payments": ("`false`", "Allow amounts under 100 sat, which use up a book cheaply."),
+            "paywall": ("none", "Up to 16 [prices](#paywall)."),
+            "addresses": ("none", "Up to 16 [addresses](#addresses)."),
+        },
+        "client",
+        "public:\n  url: https://news.example",
+    ),
+    "public.paywall": Section(
+        "paywall",
+        "The longest matching path sets the price, and only its own pass opens it.",
+        {
+            "path": (_REQUIRED, "`/paid` covers `/paid/a`, but not `/paidx`."),
+            "price": (_REQUIRED, "An amount with its unit."),
+            "pass": ("`24h`", "How long a pass lasts after its invoice's ten minutes, up to `365d`."),
+        },
+        "client",
+        "public:\n  url: https://news.example\n  paywall: [{path: /paid, price: 500sat}]",
+    ),
+    "public.addresses": Section(
+        "addresses",
+        "Lightning addresses at the domain of `url`.",
+        {
+            "name": (_REQUIRED, "The part before the @, in lower case."),
+            "min": ("`100sat`", "The smallest payment."),
+            "max": ("`1_000_000sat`", "The largest payment."),
+            "description": ("`Payment to NAME`", "What payers see."),
+        },
+        "client",
+        "public:\n  url: https://news.example\n  addresses: [{name: tips}]",
     ),
     "webhooks": Section(
         "webhooks",

@@ -9,6 +9,12 @@ http:
   # certificate: /etc/assent/api.pem
   # key: /etc/assent/api.key
 
+# A paywall, Lightning addresses and apps, behind a reverse proxy (docs/guides/sell-a-page.md).
+# public:
+#   url: https://news.example
+#   paywall: [{path: /paid, price: 500sat, pass: 24h}]
+#   addresses: [{name: tips}]
+
 # Payments with `batch: true` share a transaction.
 batch_every: 60s                # how long they are collected, from 1s to 12h
 batch_size: 100                 # the most outputs in one, up to 2000; keep it below `max_outputs` of the policies
