@@ -84,8 +84,14 @@ def survey_token(
     of_links: dict[Window, int | None] = {}
     of_machine: tuple[TokenLoss, ...] = ()
     if channels := [place for place in places if place.by_channel]:
-        # With the key he also signs intents and chooses coins. As for stolen nodes, he may have every client.
-        machine = [Thefts(members, wallet, anywhere, circumstances_of(every, now_ms)[0])]
+        with_key = circumstances_of(every, now_ms)[
+            0
+        ]  # he also signs intents, and writes his own transactions
+        if requester:
+            with_key = tuple(
+                dict.fromkeys(replace(n, client=requester.name, roles=requester.roles) for n in with_key)
+            )
+        machine = [Thefts(members, wallet, anywhere, with_key)]
         of_machine = tuple(_worst(machine, window) for window in windows)
         if daily_sats:
             links = [Thefts(members, wallet, channels, nows) for nows in clients]

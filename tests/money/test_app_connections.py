@@ -14,16 +14,18 @@ from profiles.shipped import CONFIGS
 from worlds.channel_client import Purse, lay_down
 from worlds.homely import PASS
 from worlds.paper_queue import submission
+from worlds.ports import free_port
 
 from assent import Wallet
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.accepting import accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.counting import count_payments
-from assent._client.service_config import service_file
+from assent._client.service_config import parse_service_config, service_file
 from assent._client.tokens.connections import Connections
 from assent._client.tokens.tokens import TokenStore, read_tokens, reissue_tokens
 from assent.events import ignore
+from assent.http.public.server import ValidLinks, serving_public
 from cluster.errors import AuthenticationError, UsageError
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import Progress
@@ -196,6 +198,19 @@ def test_neither_an_older_log_nor_an_added_record_brings_a_link_back(purse, tmp_
     assert live(purse) == []
 
 
+def test_the_service_names_a_link_that_a_restored_directory_has_revived(purse, tmp_path):
+    create(purse)
+    shutil.copytree("client", tmp_path / "old")
+    purse("token", "revoke", "app")
+    shutil.copytree(tmp_path / "old", "client", dirs_exist_ok=True)
+    config = parse_service_config(
+        f"public: {{url: 'https://news.example', listen: {free_port()}}}", ""
+    ).public
+    told, purse.keys.macaroon_key = [], lambda: bytes(32)
+    with serving_public(told.append, purse.datadir, purse.keys, config, {}):
+        assert ValidLinks(("app",)) in told
+
+
 def test_a_new_seed_phrase_revokes_connections_and_keeps_other_tokens(purse):
     create(purse)
     purse("token", "create", "plain", "--scope", "pay", *PASS)
@@ -294,4 +309,13 @@ def test_who_can_bounds_links_by_their_sums_and_by_the_policies(purse):
     assert [loss["total_sats"] for loss in report["connection_losses"]] == [1500, 10_500]
     assert report["machine_losses"][0]["to_anyone_sats"] >= report["losses"][0]["to_anyone_sats"]
     paying(purse, "1 BTC", name="wide")
-    assert 200_000 <= purse(*words)["stolen_token"]["connection_losses"][0]["total_sats"] <= 400_000
+    assert 200_000 <= purse(*words)["stolen_token"]["connection_losses"][0]["total_sats"] <= 300_000
+
+
+def test_who_can_gives_the_thief_of_a_denied_clients_machine_nothing(purse, tmp_path):
+    policy = tmp_path / "policy.yaml"
+    policy.write_text(
+        (CONFIGS / "channels.yaml").read_text() + "deny: [{name: web, when: {asked_by: [client]}}]\n"
+    )
+    report = purse("policy", "who-can", *[str(policy)] * 3, "--roles", "a,b,c", "--stolen", "a")
+    assert {loss["to_anyone_sats"] for loss in report["stolen_token"]["machine_losses"]} == {0}

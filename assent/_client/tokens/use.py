@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallets_of_client
+from assent._client.service_config import read_service_config
 from assent._client.tokens.daily_sum import left_today_msat
 from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
 from cluster.devices.client_wallets import ClientWallets
@@ -94,7 +95,7 @@ def list_tokens(datadir: DataDir) -> list[TokenInfo]:
 
 
 def paying_tokens(datadir: DataDir) -> PayingTokens | None:
-    """Return the tokens that can pay, or None if there are none or the directory is not a client's."""
+    """Return the tokens that can pay, or None unless this is a client with such tokens or a public listener."""
     if not datadir.config_file.exists() or not read_config(datadir).is_client_or_viewer:
         return None
     with opened(datadir, "client") as party:
@@ -103,9 +104,8 @@ def paying_tokens(datadir: DataDir) -> PayingTokens | None:
             for token in read_tokens(party)
             if token.revoked_ms is None and not has_expired(token.record)
         )
-        if not (
-            paying := {record.name: TOKEN_APP.get(record) for record in valid if Scope.PAY in record.scopes}
-        ):
+        paying = {record.name: TOKEN_APP.get(record) for record in valid if Scope.PAY in record.scopes}
+        if not paying and read_service_config(datadir).public is None:
             return None
         roster, identity = party.need_roster(), party.part.identity
     owner = roster.person_of(identity)

@@ -11,6 +11,7 @@ from assent._client.channels.offer_replies import OfferDesk
 from assent._client.public_config import PublicConfig
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet
+from assent._client.tokens.connections import Connections as AppConnections
 from assent.events import Event, Progress
 from assent.http.nwc.methods import Methods
 from assent.http.nwc.relay import Relay
@@ -36,6 +37,16 @@ class PublicListening(Event, frozen=True):
         return f"public listener on {self.url}"
 
 
+class ValidLinks(Event, frozen=True):
+    """The connections at the start. Nothing else would show that a restored data directory has revived one."""
+
+    names: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return their names."""
+        return f"valid NWC links: {', '.join(self.names)}; after a restore, repeat any later `assent token revoke`"
+
+
 @contextmanager
 def serving_public(
     progress: Progress, datadir: DataDir, keys: Keys, config: PublicConfig, desks: dict[bytes, OfferDesk]
@@ -53,6 +64,8 @@ def serving_public(
 
     if config.paywall or config.addresses:  # apps have wallets of their own
         intake()
+    if names := tuple(each.record.name for each in AppConnections(datadir, keys).live().values()):
+        progress(ValidLinks(names))
     app = PublicApp(progress, config, keys.macaroon_key(), lambda wish: intake().submit(wish))
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
