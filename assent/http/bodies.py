@@ -163,6 +163,7 @@ class PaymentQuery(_Strict, frozen=True):
     before: PaymentId | None = None
     status: Status | None = None
     key: _Key | None = None
+    payment_hash: PaymentHash | None = None
 
 
 class EventQuery(_Strict, frozen=True):

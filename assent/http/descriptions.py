@@ -260,6 +260,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "before": "List only payments older than the one with this id.",
         "status": "List only payments with this status.",
         "key": "List only the payment with this key.",
+        "payment_hash": "List only this wallet's Lightning payments of this hash.",
     },
     "PaymentReply": {
         "": "A payment after a request.",

@@ -211,7 +211,14 @@ class Handlers:
         page = await self._reads.run(
             holder or call.wallet,
             call.token,
-            lambda w: page_of_payments(w, query.limit, before=before, status=query.status, key=query.key),
+            lambda w: page_of_payments(
+                w,
+                query.limit,
+                before=before,
+                status=query.status,
+                key=query.key,
+                payment_hash=query.payment_hash,
+            ),
         )
         payments = tuple(_shown_to(call.token, info) for info in page.payments)
         return Reply(bodies.PaymentList(payments, None if page.next is None else page.next.hex()))

@@ -99,6 +99,8 @@ def test_a_token_queues_an_invoice_once_for_its_key_and_only_with_its_scope(pock
             other = of_channels(api.client(*terms.pop("scopes", ()), **terms))
             assert other.post("invoice-payments", body).status == status
         assert len(client.get("payments")["payments"]) == 1
+        for payment_hash, count in ((read_invoice(body["invoice"]).payment_hash, 1), (bytes(32), 0)):
+            assert len(client.get("payments", payment_hash=payment_hash.hex())["payments"]) == count
         assert (
             client.post(f"payments/{first['payment']['id']}/cancel", {})["payment"]["status"] == "withdrawn"
         )

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.model import Status, fingerprint
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.errors import in_other_wallet
 from assent._client.payments.results import PaymentInfo, payment_info
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
+from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["Page", "page_of_payments", "payment_with_id", "wallet_with_id", "wallet_with_key"]
@@ -63,6 +64,7 @@ def page_of_payments(
     before: bytes | None = None,
     status: Status | None = None,
     key: str | None = None,
+    payment_hash: str | None = None,
 ) -> Page:
     """Return up to `limit` payments that are older than `before`. A batch is left out, and its members are listed.
 
@@ -70,7 +72,7 @@ def page_of_payments(
     short or empty. Raise UsageError if no payment has the id `before`.
     """
     with wallet.book.reading():
-        candidates = _candidates(wallet, before, status, key)
+        candidates = _candidates(wallet, before, status, key, payment_hash)
         listed: list[PaymentInfo] = []
         for payment_id, info in _examined(wallet, candidates[:_MOST_EXAMINED], status):
             listed += [] if info is None else [info]
@@ -80,7 +82,11 @@ def page_of_payments(
 
 
 def _candidates(
-    wallet: SyncedWallet, before: bytes | None, status: Status | None, key: str | None
+    wallet: SyncedWallet,
+    before: bytes | None,
+    status: Status | None,
+    key: str | None,
+    payment_hash: str | None,
 ) -> list[bytes]:
     """Return the ids that may belong on the page, and one more if there are more."""
     below = 2**62
@@ -89,9 +95,12 @@ def _candidates(
             raise _unknown()
         [(below,)] = rows
     if key is not None:
-        condition, values = "key = ? AND key <> ''", [key]
+        condition, values = "key = ? AND key <> ''", list[object]([key])
     else:
         condition, values = "1" if status in (None, Status.CONFIRMED) else "NOT is_paid", []
+    if payment_hash is not None:
+        condition += " AND fingerprint = ?"
+        values.append(fingerprint(PaymentKind.INVOICE, (), bytes.fromhex(payment_hash)))
     query = f"SELECT id FROM payment_record WHERE {condition} AND number < ? ORDER BY number DESC LIMIT ?"  # noqa: S608
     return [payment_id for (payment_id,) in wallet.book.rows(query, *values, below, _MOST_EXAMINED + 1)]
 

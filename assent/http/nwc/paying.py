@@ -98,11 +98,8 @@ class Payer:
         self, wallet: SyncedWallet, token: TokenRecord, key: str, invoice: Invoice, msat: object
     ) -> tuple[str, str] | None:
         """Store a payment, or return a code and why not. Raise if it is uncertain whether one is stored."""
-        ledger, order = (
-            wallet.ledger,
-            Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name),
-        )
-        if not _remember(ledger, key):
+        order = Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name)
+        if not _remember(ledger := wallet.ledger, key):
             return "PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one"
         try:
             order = channel_order(order, invoice.text, wallet.book.wallet.network)
