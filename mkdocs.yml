@@ -97,6 +97,7 @@ nav:
       - Programs and monitoring:
           - reference/python.md
           - reference/api.md
+          - reference/nwc.md
           - reference/events.md
           - reference/exit-codes.md
           - reference/error-codes.md
