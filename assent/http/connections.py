@@ -38,8 +38,6 @@ _IDLE_S = 75.0
 _READ_REPLY_S = 30.0
 
 _MOST_CONNECTIONS = 512
-"""This also keeps the service's other descriptors below 1,024, the limit of `select`."""
-
 _ACCEPT_AGAIN_S = 0.1
 
 _SILENT = logging.Logger("assent.http", logging.CRITICAL + 1)

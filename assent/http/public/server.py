@@ -19,6 +19,7 @@ from assent.http.server import listening_socket, needing_extra, running
 from assent.http.unstored_intake import UnstoredIntake
 from chain.connector import join_address
 from cluster.io.storage.datadir import DataDir
+from cluster.process.hardening import raise_descriptors
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
 
@@ -66,6 +67,7 @@ def serving_public(
         intake()
     if names := tuple(each.record.name for each in AppConnections(datadir, keys).live().values()):
         progress(ValidLinks(names))
+    raise_descriptors()  # two full listeners would use all of the usual 1,024
     app = PublicApp(progress, config, keys.macaroon_key(), lambda wish: intake().submit(wish))
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
