@@ -30,6 +30,7 @@ PARTS = (
     "routes",
     "channels",
     "offers",
+    "paywall",
     "channel_growth",
     "dealing",
     "channel_history",

@@ -57,14 +57,14 @@ class KeptLnd(lnd.Lnd):
         """Create an invoice."""
         return self._post("/v1/invoices", value=sats)["payment_request"]
 
-    def settle(self, invoice: str) -> None:
-        """Pay an invoice. lnd has no queue, and fails a payment while its channel is full, so that is repeated."""
+    def settle(self, invoice: str) -> str:
+        """Pay an invoice, and return its preimage. Repeat it while the channel is full, since lnd has no queue."""
         terms = {"timeout_seconds": 60, "no_inflight_updates": True, "max_parts": 1}
         end_s = time.monotonic() + lnd.PATIENCE_S
         while time.monotonic() < end_s:
             result = self._post("/v2/router/send", payment_request=invoice, **terms)
             if result.get("result", {}).get("status") == "SUCCEEDED":
-                return
+                return result["result"]["payment_preimage"]
             time.sleep(0.1)
         raise RuntimeError(f"lnd could not pay: {result}")
 
@@ -132,11 +132,15 @@ class Load:
     shop: Shop
     pool: ThreadPoolExecutor
 
+    def service_pid(self) -> int:
+        """Return the process id of the wallet service."""
+        return process_at(DataDir(self.world.cluster.datadir(CLIENT), NETWORK).control_socket)
+
     def pids(self) -> dict[str, list[int]]:
         """Return our processes by role."""
         cluster = self.world.cluster
         return {
-            "client": [process_at(DataDir(cluster.datadir(CLIENT), NETWORK).control_socket)],
+            "client": [self.service_pid()],
             "host": [cluster.running[COORDINATOR].pid],
             "members": [cluster.running[name].pid for name in cluster.nodes],
         }

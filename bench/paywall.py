@@ -1,0 +1,257 @@
+"""The paywall of a 3-of-4: a flood of unpaid requests, receipts beside stored invoices, and checks of passes.
+
+`ASSENT_BENCH_UNPAID` sets the requests of a flood and the checks, `ASSENT_BENCH_TURNS` the number of turns, and
+`ASSENT_BENCH_BATCH` the receipts in a turn; the product of the last two can be 3,000. See also `metering.profiled`.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import nullcontext, suppress
+from functools import partial
+from itertools import cycle, islice, repeat
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from assent.demo.local_cluster import CLIENT, COORDINATOR
+from bench.channel_load import CALLERS, Load, file_system, loaded, skipped
+from bench.channels import BATCH, SETTLE_S, TURNS, Figures
+from bench.metering import cost_of, profiled
+from bench.paywall_load import PRICE_SATS, RAISED, Answers, Paywall
+from bench.process import resident_mib
+from bench.table import Cell, Table
+
+UNPAID = int(os.environ.get("ASSENT_BENCH_UNPAID", "20000"))
+
+WARM_UP = UNPAID // 4
+"""By default this exceeds the 4,096 callers that a rate limit remembers."""
+
+DISK_BAR_BYTES, MEMORY_BAR_KIB = 16_384, 1_024
+"""For 20,000 requests, these are less than a byte on disk for each, and less than a hash in a Python list."""
+
+SQL_NOISE = 500
+"""The service's periodic work may differ by this many statements between two equal times."""
+
+RATE_BAR = 0.8
+SALES, LISTINGS = 3, 20
+LIMITS = {"default": None, "raised": RAISED}
+
+
+class Size(NamedTuple):
+    """A party's resident memory, and the bytes of each of its files."""
+
+    memory_kib: int
+    files: Counter[Path]
+
+
+def _say(progress: str) -> None:
+    print(f"  {progress}", file=sys.stderr, flush=True)
+
+
+def _verdict(is_met: bool) -> str:
+    return "met" if is_met else "MISSED"
+
+
+def _judged(
+    name: str, title: str, columns: tuple[str, ...], rows: list[tuple[Cell, ...]], *notes: str
+) -> Table:
+    return Table(name, title, columns, tuple(rows), notes, any("MISSED" in row for row in rows))
+
+
+def _sizes(load: Load) -> dict[str, Size]:
+    cluster, pids = load.world.cluster, load.pids()
+
+    def size(name: str, pid: int) -> Size:
+        files = Counter[Path]()
+        for file in (*cluster.datadir(name).rglob("*"), *cluster.root.glob(f"{name}.*")):
+            with suppress(FileNotFoundError):  # a temporary file
+                files[file.relative_to(cluster.root)] = file.stat().st_size
+        return Size(round(1024 * resident_mib(pid)), files)
+
+    return {
+        "service": size(CLIENT, *pids["client"]),
+        "coordinator and host": size(COORDINATOR, *pids["host"]),
+        **{f"member {name}": size(name, cluster.running[name].pid) for name in cluster.nodes},
+    }
+
+
+def _flood(paywall: Paywall, limit: str) -> Table:
+    """Measure growth without payments, whose records would hide it."""
+    load, answers, sizes = paywall.load, Answers(), []
+
+    def work() -> None:
+        for count in (UNPAID // 2, UNPAID - UNPAID // 2):
+            _say(f"{limit} limit, {answers.statuses.total():,} of {UNPAID:,} unpaid requests")
+            paywall.ask(repeat("", count), answers)
+            sizes.append(_sizes(load))
+
+    _say(f"{limit} limit, warming up")
+    settled_s = time.monotonic() + SETTLE_S
+    paywall.ask(repeat("", WARM_UP), Answers())
+    time.sleep(max(0.0, settled_s - time.monotonic()))
+    before = _sizes(load)
+    with profiled(load.pids(), f"paywall-{limit}"):
+        cost = cost_of(load.pids(), work)
+    invoices, refused = len(answers.macaroons), answers.statuses[429]
+    if invoices + (0 if LIMITS[limit] else refused) != UNPAID:
+        raise RuntimeError(f"{UNPAID:,} requests got {invoices:,} distinct invoices: {answers.statuses}")
+    paywall.buy(answers)
+    load.shop.follow(1)
+    grown = [str(file) for name, size in before.items() for file in sizes[-1][name].files - size.files]
+    return _judged(
+        f"paywall_flood_{limit}",
+        f"Growth during {UNPAID:,} unpaid requests at the {limit} limit, after {WARM_UP:,} to warm up",
+        ("process", "MiB before", "KiB more at half", "at the end", "bytes more on disk", "flat"),
+        [(name, *_growth(size, *(later[name] for later in sizes))) for name, size in before.items()],
+        f"{invoices:,} got distinct invoices, of which lnd then paid the oldest, and {refused:,} got 429.",
+        f"{UNPAID / cost.seconds:,.0f} requests a second. CPU milliseconds for each: "
+        + ", ".join(f"{role} {ms / UNPAID:.2f}" for role, ms in cost.cpu_ms.items()),
+        f"Bars: {MEMORY_BAR_KIB:,} KiB of memory, and {DISK_BAR_BYTES:,} bytes in all files, logs included.",
+        f"Files that grew: {', '.join(grown) or 'none'}.",
+    )
+
+
+def _growth(before: Size, half: Size, end: Size) -> tuple[Cell, ...]:
+    more_kib = [size.memory_kib - before.memory_kib for size in (half, end)]
+    more_bytes = (end.files - before.files).total()  # a file that shrinks offsets nothing
+    is_flat = max(more_kib) <= MEMORY_BAR_KIB and more_bytes <= DISK_BAR_BYTES
+    return before.memory_kib / 1024, *more_kib, more_bytes, _verdict(is_flat)
+
+
+def _sale(paywall: Paywall) -> Figures:
+    began_s = time.monotonic()
+    invoice = paywall.load.shop.bill(PRICE_SATS)
+    made_s = time.monotonic()
+    paywall.load.be_paid([invoice])
+    paid_s = time.monotonic()
+    if not paywall.ask_once(paywall.passes[0]).statuses[200]:
+        raise RuntimeError("a pass was refused")
+    checked_s = time.monotonic()
+    paywall.load.rest()
+    return {
+        "invoice made": made_s - began_s,
+        "paid and booked": paid_s - made_s,
+        "pass checked": checked_s - paid_s,
+    }
+
+
+def _meanwhile(paywall: Paywall, limit: str) -> Table:
+    quiet: list[Figures] = []
+    flooded: list[Figures] = []
+    steps, rows = _sale(paywall), []  # loads the code
+    for turn in range(TURNS):
+        _say(f"{limit} limit, the shop's invoices, turn {turn + 1} of {TURNS}")
+        for taken, setting in ((flooded, paywall.flooded), (quiet, nullcontext))[:: -1 if turn % 2 else 1]:
+            with setting():
+                taken.extend(_sale(paywall) for _ in range(SALES))
+    for step in steps:
+        quiet_ms, flooded_ms = ([1000 * sale[step] for sale in taken] for taken in (quiet, flooded))
+        ratio = median(flooded_ms) / median(quiet_ms)
+        rows.append((step, median(quiet_ms), median(flooded_ms), max(flooded_ms), ratio))
+    return Table(
+        f"paywall_shop_{limit}",
+        f"The shop's stored invoices, and passes, while that flood goes on at the {limit} limit",
+        ("step", "quiet (ms)", "flooded (ms)", "slowest (ms)", "ratio"),
+        tuple(rows),
+        (
+            f"Medians of {TURNS} alternating turns of {SALES} invoices. All were paid; a failure ends the run.",
+        ),
+    )
+
+
+def _batch(load: Load, sell: Callable[[], object], count: int) -> Figures:
+    def work() -> None:
+        sales = [load.pool.submit(sell) for _ in range(count)]
+        try:
+            load.shop.follow(count)
+        finally:
+            for sale in sales:
+                sale.result()
+
+    cost = cost_of(load.pids(), work)
+    load.rest()
+    return {"a second": count / cost.seconds, **{role: ms / count for role, ms in cost.cpu_ms.items()}}
+
+
+def _receipts(paywall: Paywall) -> Table:
+    load = paywall.load
+    ways = {"stored": lambda: load.peer.settle(load.shop.bill(PRICE_SATS)), "paywall": paywall.buy}
+    turns: dict[str, list[Figures]] = {way: [] for way in ways}
+    for sell in ways.values():
+        _batch(load, sell, CALLERS)
+    with profiled(load.pids(), "paywall-receipts"):
+        for turn in range(TURNS):
+            _say(f"receipts, turn {turn + 1} of {TURNS}")
+            for way in list(ways)[:: -1 if turn % 2 else 1]:
+                turns[way].append(_batch(load, ways[way], BATCH))
+    keys, pairs = tuple(turns["stored"][0]), list(zip(turns["paywall"], turns["stored"], strict=True))
+    rates, *costs = ([public[key] / stored[key] for public, stored in pairs] for key in keys)
+    return _judged(
+        "paywall_receipts",
+        f"Receipts of {PRICE_SATS:,} sat, from the request for an invoice to its event; CPU in milliseconds for each",
+        ("invoices", *keys, f"bar {RATE_BAR}"),
+        [
+            *((way, *(median(each[key] for each in turns[way]) for key in keys), None) for way in ways),
+            ("ratio", median(rates), *map(median, costs), _verdict(median(rates) >= RATE_BAR)),
+        ],
+        f"Medians of {TURNS} alternating turns of {BATCH:,} from {CALLERS} callers, at the raised limit.",
+        f"The ratio of the rates was {min(rates):.2f} to {max(rates):.2f}. "
+        f"All data is on {file_system(load.peer.root)}.",
+    )
+
+
+def _passes(paywall: Paywall) -> Table:
+    _say("passes")
+    load, answers, tally = paywall.load, Answers(), paywall.load.peer.root.with_name("sql")
+    load.world.cluster.stop(COORDINATOR, *load.world.cluster.nodes)
+    paywall.restart(sql_tally=tally)
+    pids = {"client": [load.service_pid()]}
+
+    def measure(work: Callable[[], object]) -> tuple[float, float, int, int]:
+        before, cost = tally.stat().st_size, cost_of(pids, work)
+        threads = tally.read_bytes()[before:].splitlines()
+        return cost.seconds, cost.cpu_ms["client"], len(threads), sum(b"public" in name for name in threads)
+
+    time.sleep(5)  # the service reads its databases as it starts
+    checks = measure(partial(paywall.ask, islice(cycle(paywall.passes), UNPAID), answers))
+    idle = measure(partial(time.sleep, checks[0]))
+    listings = measure(lambda: [load.shop.call("GET", "/events?limit=1") for _ in range(LISTINGS)])
+    forged = paywall.ask_once(f"{paywall.passes[0][:-64]}{bytes(32).hex()}")
+    if answers.statuses[200] != UNPAID or forged.statuses[200] or listings[2] < LISTINGS:
+        raise RuntimeError(
+            f"passes got {answers.statuses}, a forged one {forged.statuses}; listings: {listings}"
+        )
+    return _judged(
+        "paywall_passes",
+        "Checking passes in a service that started after the host and all members had stopped",
+        ("load", "seconds", "CPU (ms)", "SQL statements", "by the listener", "no database"),
+        [
+            (f"{UNPAID:,} checks", *checks, _verdict(checks[3] == 0 and checks[2] <= idle[2] + SQL_NOISE)),
+            ("idle", *idle, None),
+            (f"{LISTINGS} lists of events", *listings, None),
+        ],
+        f"{UNPAID / checks[0]:,.0f} checks a second, of {len(paywall.passes):,} paid passes, at the default limit.",
+        f"Bar: no statement on the listener's thread, and on all threads at most {SQL_NOISE} more than when idle.",
+        "The lists come from the private API, and show that reads are counted.",
+    )
+
+
+def tables() -> Iterator[Table]:
+    """Yield the tables of both floods, of the receipts and of the passes."""
+    if (table := skipped("paywall", "A paywall")) is not None:
+        yield table
+        return
+    with loaded(3, 4, book_bits=12) as load:
+        paywall = Paywall(load)
+        for limit, per_second in LIMITS.items():
+            paywall.restart(per_second)
+            paywall.await_invoices()
+            yield _flood(paywall, limit)
+            yield _meanwhile(paywall, limit)
+        yield _receipts(paywall)
+        yield _passes(paywall)
