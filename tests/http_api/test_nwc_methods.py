@@ -415,9 +415,10 @@ def test_an_error_after_the_commit_is_never_reported_as_failed(apps, cluster, mo
 
 def test_a_payment_that_is_stored_but_not_indexed_is_found(apps, cluster, monkeypatch):
     text = cluster.peer_invoice(5_000)[0]
-    with monkeypatch.context() as patch, pytest.raises(KeyError):
+    with monkeypatch.context() as patch:
         patch.setattr(Ledger, "_catch_up", lambda *_: None)
-        apps.purse.queue({"k": text}, apps.app.record)
+        with pytest.raises(KeyError):
+            apps.purse.queue({"k": text}, apps.app.record)
     assert apps.is_pending(text)
 
 
@@ -426,8 +427,8 @@ def test_a_failure_is_retried_by_a_new_event_but_never_by_a_replayed_one(apps, c
     (text, preimage), refused = cluster.peer_invoice(5_000), cluster.peer_invoice(5_000)[0]
     tasks = [apps.hold(text, event=events[0]), apps.send("pay_invoice", invoice=text, event=events[1])]
     assert apps.pay(refused, event=events[2]) == "QUOTA_EXCEEDED"
-    known = cluster.peer.network.invoices.pop(sha256(preimage).digest())
     cluster.peer.release(fail=True)
+    known = cluster.peer.network.invoices.pop(sha256(preimage).digest())
     apps.serve()
     cluster.peer.network.invoices[sha256(preimage).digest()] = known
     assert ([apps.outcome(task) for task in tasks], apps.notified) == (["PAYMENT_FAILED"] * 2, [])
