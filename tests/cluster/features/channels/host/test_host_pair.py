@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from worlds.channels import COINS_SATS, Cluster
 from worlds.nested import number, scalar
+from worlds.unstored import sign
 
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.protocol.requests import Phase
@@ -67,6 +68,15 @@ def test_two_clusters_pay_each_other():
     assert (
         pair.channel.ours[-1].balances.theirs_msat == other.channel.ours[-1].balances.ours_msat == 15_999_999
     )
+
+
+def test_our_payer_brings_the_metadata_of_an_unstored_invoice():
+    pair = Pair().open()
+    pair.other.wait_for(Phase.OPEN)
+    payment_id, request = pair.order(sign(pair.other)[0].text)
+    pair.ask_news(PayInvoices((request,)))
+    pair.wait(lambda: payment_id in pair.ends)
+    assert pair.ends[payment_id].preimage
 
 
 @pytest.mark.parametrize("force", [False, True])
