@@ -9,13 +9,14 @@ import msgspec
 import pytest
 from stored.archives import releases
 from stored.differences import differences
-from stored.sample_programs import as_service
+from stored.sample_programs import as_service, books_receipt, client_keys, public_receipt
 from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
 from worlds.paper_queue import submission
 
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.accepting import accept
+from assent._client.tokens.connections import Connections
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
@@ -24,8 +25,10 @@ from cluster.io.storage.reading import read_chain
 from cluster.main.offline_node import premises
 from cluster.process import party as parties
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.tails import INVOICE_ROUTE
 from cluster.protocol.records.offline import PoolRecord
 from cluster.protocol.wallets.backup import read_backup
+from curve import SecretScalar
 
 pytestmark = pytest.mark.slow
 
@@ -80,6 +83,25 @@ def test_tokens_keys_queued_payments_and_events_are_kept(stored):
     assert differences(programs["events"], events) == []
     again = devices.told("home", "receive", "--key", "order-1", "--no-sync")
     assert again["address"] == facts["received"]["address"]
+
+
+def test_a_connection_and_a_public_receipt_are_kept(stored, request):
+    devices, facts = stored
+    keys = client_keys(devices)
+    connections = Connections(devices.place("home").beside("client"), keys).live().values()
+    if int(request.node.callspec.id.removeprefix("devices-")) < 14:
+        assert not connections
+        return
+    public, [app] = facts["programs"]["public"], connections
+    assert app.wallet_public.hex() in public["link"] and app.ticket in public["link"]
+    assert SecretScalar.from_bytes(bytes.fromhex(public["link"][-64:])).point().xonly() == app.app_key
+    listed = devices.told("home", "token", "list")["tokens"][-1]
+    assert (listed["left_today_sats"], listed["max_fee_sats"]) == (5_000, 20)
+    with as_service(devices) as (wallet, _, _):
+        receipt = public_receipt(keys, wallet)
+        assert receipt.metadata.hex() == public["metadata"] and not books_receipt(keys, wallet)
+        booked = wallet.ledger.index.invoices.with_hash(receipt.payment_hash)
+    assert (INVOICE_ROUTE.get(booked.record), booked.paid.preimage) == ("l402:/paid", receipt.preimage)
 
 
 def test_the_budgets_are_the_same(stored):
