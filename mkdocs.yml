@@ -63,6 +63,7 @@ nav:
           - guides/hold-a-channel.md
           - guides/be-paid.md
           - guides/sell-a-page.md
+          - guides/connect-an-app.md
           - guides/fund-an-lnd-channel.md
       - Programs:
           - guides/tokens.md
