@@ -6,7 +6,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
@@ -22,6 +22,7 @@ from worlds.waiting import PATIENCE_S
 from chain.electrum import Electrum
 from chain.source import ChainFault
 from chain.wire import TextConnection
+from cluster.process.hardening import raise_descriptors
 from taproot import Network
 
 
@@ -108,3 +109,12 @@ def test_nonsense_is_a_fault_of_the_source(said: bytes, tmp_path: Path) -> None:
 
     with served(answer) as port, pytest.raises(ChainFault):
         ask(port)
+
+
+def test_a_connection_works_while_a_thousand_others_are_open() -> None:
+    raise_descriptors()
+    with create_server(("127.0.0.1", 0)) as server, ExitStack() as stack:
+        for _ in range(1_024):
+            stack.enter_context(socket())
+        with closing(TextConnection(*server.getsockname(), secure=False)) as connection:
+            assert connection.is_quiet(0)

@@ -1,0 +1,72 @@
+"""Which price a path has, and which passes admit to it."""
+
+from base64 import b64encode, urlsafe_b64encode
+from hashlib import sha256
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from worlds.paywall import AMBIGUOUS, UNPRICED
+
+from assent._client.public_config import Price
+from assent.http.public.passes import admits, macaroon, price_of
+from cluster.errors import ClusterError
+from cluster.protocol.keys.seed import Seed
+
+PAID, DESK, ALL = Price("/paid", 100, 60), Price("/paid/desk", 900, 60), Price("/", 100, 60)
+KEY, PREIMAGE, UNTIL_S = Seed(bytes(32)).keys("mainnet").macaroon_key(), bytes(range(32)), 1_800_000_000
+TERMS = KEY, sha256(PREIMAGE).digest(), "/paid", UNTIL_S
+TOKEN = macaroon(*TERMS)
+
+
+def header(token=TOKEN, preimage=PREIMAGE, scheme="L402"):
+    return f"{scheme} {b64encode(token).decode()}:{preimage.hex()}"
+
+
+def test_the_longest_prefix_of_whole_segments_has_the_price():
+    expected = {
+        PAID: ("/paid", "/paid/", "/paid/deskx", "/paid/a?/../desk", "/paid/Caf%C3%A9%20noir.html"),
+        DESK: ("/paid/desk", "/paid/desk?a", "/paid/%64esk/a"),
+        ALL: ("/", "/paidx", "/?/paid"),
+    }
+    for price, uris in expected.items():
+        for prices in ([ALL, PAID, DESK], [DESK, PAID, ALL]):
+            assert {price_of(prices, uri) for uri in uris} == {price}
+
+
+@pytest.mark.parametrize(
+    "uri", [*AMBIGUOUS, *UNPRICED, "", "paid", "/paid/a, /paid/desk", "/paid/é"], ids=lambda uri: uri[:40]
+)
+def test_a_doubtful_path_has_no_price(uri):
+    with pytest.raises(ClusterError) as refused:
+        price_of([PAID, DESK], uri)
+    assert refused.value.code == ("unpriced-path" if uri in UNPRICED else "ambiguous-path")
+
+
+def test_a_pass_admits_in_each_form_that_clients_send():
+    unpadded = f"L402 {urlsafe_b64encode(TOKEN).decode().rstrip('=')}:{PREIMAGE.hex().upper()}"
+    with_caveat = header(macaroon(*TERMS, f"preimage={PREIMAGE.hex()}"))
+    for shown in (header(), header(scheme="LSAT"), header(scheme="l402"), unpadded, with_caveat):
+        assert admits(KEY, shown, "/paid", UNTIL_S - 1)
+
+
+def test_a_pass_fails_elsewhere_too_late_or_with_another_preimage():
+    assert not any(admits(KEY, header(), path, 0) for path in ("/", "/paidx", "/paid/desk"))
+    assert not admits(KEY, header(), "/paid", UNTIL_S)
+    assert not any(admits(KEY, header(preimage=other), "/paid", 0) for other in (bytes(32), TERMS[1], b""))
+
+
+def test_a_forged_or_foreign_macaroon_fails():
+    for keys in (Seed(b"\1" * 32).keys("mainnet"), Seed(bytes(32)).keys("signet")):
+        assert not admits(keys.macaroon_key(), header(), "/paid", 0)
+    for place, byte in enumerate(TOKEN):
+        assert not admits(KEY, header(TOKEN[:place] + bytes([byte ^ 1]) + TOKEN[place + 1 :]), "/paid", 0)
+        assert not admits(KEY, header(TOKEN[:place]), "/paid", 0)
+    # Any holder can add a caveat.
+    assert not admits(KEY, header(macaroon(*TERMS, f"valid_until={2 * UNTIL_S}")), "/paid", UNTIL_S)
+    assert not admits(KEY, header(macaroon(*TERMS, "path=/paid/desk")), "/paid/desk", 0)
+
+
+@given(st.text("Aa0+/-_=") | st.text())
+def test_no_token_raises(text):
+    assert not admits(KEY, f"L402 {text}:{PREIMAGE.hex()}", "/paid", 0)

@@ -1,0 +1,74 @@
+"""The public listener's real application and connections, with invoices that need no cluster."""
+
+import asyncio
+import os
+import time
+from contextlib import contextmanager
+from hashlib import sha256
+from types import SimpleNamespace
+
+from worlds.http_api import ApiClient
+
+from assent._client.service_config import parse_service_config
+from assent.http.connections import Connections
+from assent.http.public.app import PublicApp
+from assent.http.server import listening_socket, running
+
+SETTINGS = """
+public:
+  url: https://news.example
+  invoices_per_second: 100000
+  addresses:
+    - {name: tips, description: 'Thé "tips"'}
+  paywall:
+    - {path: /paid, price: 100sat, pass: 1h}
+"""
+DEARER = "    - {path: /paid/desk, price: 900sat}\n"
+
+AMBIGUOUS = (
+    *(
+        f"/paid/x/{up}/desk/a"
+        for up in ("..", "%2e%2e", ".%2E", "%252e%252e", "..;", "%c0%ae%c0%ae", "%E2%80%A5")
+    ),
+    *(f"/paid/desk{slash}a" for slash in ("%2f", "%2F", "\\", "%5c", "%EF%BC%8F", "%252f")),
+    *(f"/paid/desk{end}/a" for end in (";x", "%3bx", ".", "%20", "%00", "%0a", "#", "%3f", "%")),
+    *("/paid//desk/a", "//paid/desk/a", "/paid/./desk/a", "/paid/..", "/x/../paid/desk/a", "/../paid/desk/a"),
+    "/paid/" + "a" * 2_000,
+)
+UNPRICED = ("/", "/paidx", "/x?/paid", "/PAID/desk/a", "/paid/DESK/a", "/paid/des%E2%84%AA/a")
+
+
+class Paywall(ApiClient):
+    """An invoice's text is its preimage. Making one raises `error` if that is set, and never ends if `hangs`."""
+
+    def __init__(self, port):
+        super().__init__(port)
+        self.wishes, self.logged, self.error, self.hangs = [], [], None, False
+
+    async def issue(self, wish):
+        self.wishes.append(wish)
+        if self.hangs:
+            await asyncio.Future()
+        if self.error:
+            raise self.error
+        preimage, expires_s = os.urandom(32), int(time.time()) + 600
+        return SimpleNamespace(
+            text=preimage.hex(), payment_hash=sha256(preimage).digest(), expires_s=expires_s
+        )
+
+    def check(self, uri="/paid/a", authorization="", caller=""):
+        headers = {"x-forwarded-uri": uri, "authorization": authorization, "x-forwarded-for": caller}
+        return self.request("GET", "/l402", **headers)
+
+    def buy(self, uri="/paid/a"):
+        offer = self.check(uri)
+        return f"L402 {offer['macaroon']}:{offer['invoice']}"
+
+
+@contextmanager
+def paywall(settings=SETTINGS + DEARER):
+    with listening_socket("test", "127.0.0.1", 0) as listener:
+        wall = Paywall(listener.getsockname()[1])
+        app = PublicApp(wall.logged.append, parse_service_config(settings, "").public, bytes(32), wall.issue)
+        with running(wall.logged.append, "public", Connections(app, None).accept(listener)):
+            yield wall
