@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 from assent.cli.call import Call
@@ -97,7 +96,15 @@ def token_report(
 
 
 def _loss_facts(losses: Sequence[TokenLoss]) -> list[dict[str, object]]:
-    return [{**asdict(loss), "window": str(loss.window)} for loss in losses]
+    return [
+        {
+            "window": str(loss.window),
+            "to_strangers_sats": loss.to_strangers_sats,
+            "to_anyone_sats": loss.to_anyone_sats,
+            "fees_sats": loss.fees_sats,
+        }
+        for loss in losses
+    ]
 
 
 def _service_lines(survey: TokenSurvey, daily: Mapping[str, int]) -> Iterator[str]:
