@@ -264,8 +264,7 @@ class Wallet(WalletAccess):
         life_s: int | None = None,
     ) -> str:
         """Return a new secret link to this wallet, as `assent token create --nwc`. This needs the passphrase."""
-        numbers = {"daily_sats": daily_sats, "max_fee_sats": max_fee_sats, "life_s": life_s}
-        check_type(int, **{key: value for key, value in numbers.items() if value is not None})
+        check_type(int, optional=True, daily_sats=daily_sats, max_fee_sats=max_fee_sats, life_s=life_s)
         check_type(str, name=name)
         allowed = parse_scopes([scopes] if isinstance(scopes, str) else map(str, scopes))
         keys, limits = self._unlocked("connect an app"), AppLimits(daily_sats, max_fee_sats)

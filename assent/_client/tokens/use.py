@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
+import sqlite3
+from contextlib import suppress
 
 from msgspec import Struct
 
-from assent._client.payments.all_wallets import AllWallets
+from assent._client.payment_state.ledger import Ledger
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config
 from assent._client.tokens.daily_sum import left_today_msat
 from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
+from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
-from cluster.process.party import opened
+from cluster.process.party import Party, opened
 from cluster.protocol.messages.tails import TOKEN_APP, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.tokens import Scope, TokenRecord
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
 
@@ -58,15 +61,14 @@ class PayingTokens(Struct, frozen=True):
     daily_sats: dict[str, int]
 
 
-def token_info(token: StoredToken, wallets: ClientWallets, ledgers: AllWallets | None = None) -> TokenInfo:
+def token_info(token: StoredToken, wallets: ClientWallets, party: Party | None = None) -> TokenInfo:
     """Describe a token of the client that has these wallets."""
     record = token.record
     names = {entry.charter.wallet_id: name for name, entry in wallets.wallets.items()}
     app, left_sats = TOKEN_APP.get(record), None
     _, daily_sats, max_fee_sats = app if app and Scope.PAY in record.scopes else (b"", None, None)
-    if ledgers and daily_sats and token.revoked_ms is None and not has_expired(record):
-        with suppress(StateError, KeyError):  # the list must work when a token has to be revoked
-            left_sats = left_today_msat(ledgers[names[record.wallet_id]], record) // 1000
+    if party and daily_sats and token.revoked_ms is None and not has_expired(record):
+        left_sats = _left_sats(party, wallets, record)
     return TokenInfo(
         record.id.hex(),
         record.name,
@@ -86,12 +88,22 @@ def token_info(token: StoredToken, wallets: ClientWallets, ledgers: AllWallets |
     )
 
 
+def _left_sats(party: Party, wallets: ClientWallets, record: TokenRecord) -> int | None:
+    for entry in wallets.wallets.values():
+        if entry.wallet is not None and entry.wallet.wallet_id == record.wallet_id:
+            # The list must still work when a token has to be revoked.
+            with suppress(StateError, sqlite3.Error), WalletDb.opened(party.datadir, entry.wallet) as book:
+                ledger = Ledger(book, record.wallet_id, party, ignore)
+                ledger.catch_up()
+                return left_today_msat(ledger, record) // 1000
+    return None
+
+
 def list_tokens(datadir: DataDir) -> list[TokenInfo]:
     """Return the client's tokens, revoked ones included, oldest first."""
     with opened(datadir, "client") as party:
         wallets = wallets_of_client(party)
-        with closing(AllWallets(party, wallets)) as ledgers:
-            return [token_info(token, wallets, ledgers) for token in read_tokens(party)]
+        return [token_info(token, wallets, party) for token in read_tokens(party)]
 
 
 def paying_tokens(datadir: DataDir) -> PayingTokens | None:
