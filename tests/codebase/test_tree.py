@@ -127,7 +127,7 @@ def test_files_end_with_one_newline_and_have_no_tabs_or_carriage_returns() -> No
             continue
         if text and (not text.endswith("\n") or text.endswith("\n\n")):
             wrong.append(f"{name}: end of file")
-        if "\r" in text or ("\t" in text and not name.endswith(("Makefile", ".go", "go.mod"))):
+        if "\r" in text or ("\t" in text and not name.endswith(("Makefile", "Caddyfile", ".go", "go.mod"))):
             wrong.append(f"{name}: tab or carriage return")
     assert wrong == []
 

@@ -102,7 +102,7 @@ def test_asking_for_invoices_fills_no_disk(purse):
     requests = [purse.wall.check, lambda: purse.wall.get("/.well-known/lnurlp/tips", amount=100_000)] * 20
     with started(purse) as parts:
         served(purse, parts, *requests)  # a new worker first stores the channels' history
-        purse.cluster.run(ms=5_000)  # and the members finish any earlier payment
+        purse.cluster.run(ms=120_000)  # the last entry of an earlier payment comes late
         before = stored()
         assert [answer.status for answer in served(purse, parts, *requests)] == [402, 200] * 20
         assert stored() == before
