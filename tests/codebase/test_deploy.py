@@ -122,6 +122,7 @@ def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -
     assert {
         "assent/shipped/deploy/prometheus/alerts.yml",
         "assent/shipped/deploy/grafana/assent.json",
+        "assent/shipped/deploy/Caddyfile",
         "assent/shipped/page/desk/index.html",
     } <= files
     assert files == wheel_files(DEPLOY.parent, tmp_path / "from-clone")

@@ -17,6 +17,7 @@ _FILES = (
     ("configs", "**/*.yaml"),
     ("deploy", "prometheus/*.yml"),
     ("deploy", "grafana/*.json"),
+    ("deploy", "Caddyfile"),
 )
 
 _MOVED_FOLDERS = {"howto": "guides", "design": "internals"}

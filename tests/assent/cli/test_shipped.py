@@ -36,6 +36,7 @@ def pages(capsys):
         ("inheritance", "docs", "guides/inheritance.md"),
         ("inheritance.yaml", "configs", "inheritance.yaml"),
         ("./deploy/prometheus/alerts.yml", "deploy", "prometheus/alerts.yml"),
+        ("Caddyfile", "deploy", "Caddyfile"),
         ("alerts.yml", "deploy", "prometheus/alerts.yml"),
         ("prometheus.yml", "deploy", "prometheus/prometheus.yml"),
         ("assent.json", "deploy", "grafana/assent.json"),
