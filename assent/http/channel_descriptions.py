@@ -114,6 +114,7 @@ CHANNEL_SCHEMAS = {
         "note": "Its description.",
         "amount_msat": "What it asked for. If it was paid, at least this much has arrived.",
         "preimage": "The payer's receipt, or empty if it was cancelled.",
+        "route": "The public route that made it, such as `l402:/paid`, or null.",
     },
     "InvoiceList": {
         "": "A page of invoices.",
@@ -164,6 +165,7 @@ CHANNEL_SCHEMAS = {
         "preimage": "The payer's receipt, once it is paid.",
         "description_hash": "The hash that it has in place of the note, if any.",
         "doubt": "Why a cancelled invoice may have been paid before, for people. Usually empty.",
+        "route": "The public route that made it, such as `l402:/paid`, or null. With one, `invoice` is empty.",
         "theft": "In the reply to `POST invoices`, as for an address. Otherwise empty.",
     },
 }

@@ -183,6 +183,7 @@ def test_a_host_with_a_gap_takes_no_second_payment_and_its_receipts_are_booked(p
     cluster.wait(lambda: cluster.hosted().money.invoices.find(invoice.payment_hash))
     disk = disk if loss == "restored" else list(cluster.seats[HOST].disk)
     cluster.wait(lambda: cluster.peer.is_quiet)
+    sold += [invoice.payment_hash.hex(), *sell(cluster)]  # the log's state then forgets the invoice
     serve(purse)
     cluster.stop(HOST)
     if loss == "new":
@@ -195,7 +196,7 @@ def test_a_host_with_a_gap_takes_no_second_payment_and_its_receipts_are_booked(p
         cluster.connect()
     cluster.wait(lambda: cluster.connection and cluster.peer.is_live)
     assert pay(cluster, invoice) == FAILED
-    sold += [invoice.payment_hash.hex(), *sell(cluster, 2)]
+    sold += sell(cluster, 2)
     serve(purse, 25_000)
     assert booked(purse) == sold
 

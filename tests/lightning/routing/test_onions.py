@@ -22,7 +22,7 @@ from lightning.wire.codec import Reader, write_records
 from lightning.wire.messages import UpdateAddHtlc, UpdateFailMalformedHtlc
 
 HASH, SECRET = b"h" * 32, b"s" * 32
-GOOD = final_payload(5_000, 700, SECRET, 9_000)
+GOOD = final_payload(5_000, 700, SECRET, 9_000, b"m")
 
 
 def sphinx_source(path):
