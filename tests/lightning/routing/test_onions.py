@@ -22,7 +22,7 @@ from lightning.wire.codec import Reader, write_records
 from lightning.wire.messages import UpdateAddHtlc, UpdateFailMalformedHtlc
 
 HASH, SECRET = b"h" * 32, b"s" * 32
-GOOD = final_payload(5_000, 700, SECRET, 9_000, b"m")
+GOOD = final_payload(5_000, 700, SECRET, 9_000)
 
 
 def sphinx_source(path):
@@ -68,7 +68,7 @@ def test_each_hop_of_a_route_reads_its_own_amount_and_expiry():
         assert payload == forward_payload(*asked)
     assert peel(key("us"), packet, HASH).payload.endswith(b"\x10\x01m")
     add = UpdateAddHtlc(bytes(32), 0, 5_001, HASH, 701, packet)
-    assert peel_add(key("us"), add) == Arrived(secrets[2], 5_000, 700, SECRET, 9_000)
+    assert peel_add(key("us"), add) == Arrived(secrets[2], 5_000, 700, SECRET, 9_000, b"m")
 
 
 def test_payloads_fill_an_onion_to_the_last_byte():
