@@ -46,7 +46,8 @@ def test_a_doubtful_path_has_no_price(uri):
 def test_a_pass_admits_in_each_form_that_clients_send():
     unpadded = f"L402 {urlsafe_b64encode(TOKEN).decode().rstrip('=')}:{PREIMAGE.hex().upper()}"
     with_caveat = header(macaroon(*TERMS, f"preimage={PREIMAGE.hex()}"))
-    for shown in (header(), header(scheme="LSAT"), header(scheme="l402"), unpadded, with_caveat):
+    located = header(b"\2\1\0" + TOKEN[1:])
+    for shown in (header(), header(scheme="LSAT"), header(scheme="l402"), unpadded, with_caveat, located):
         assert admits(KEY, shown, "/paid", UNTIL_S - 1)
 
 

@@ -58,6 +58,7 @@ def admits(key: bytes, authorization: str, path: str, now_s: float) -> bool:
     if (given := _CREDENTIAL.fullmatch(authorization)) is None or len(given[1]) % 4 == 1:
         return False
     shown, preimage = urlsafe_b64decode(f"{given[1]}=="), bytes.fromhex(given[2])
+    shown = re.sub(rb"^\x02\x01\x00", b"\2", shown)  # pymacaroons adds an empty location, which is not signed
     if (until := _UNTIL.search(shown)) is None or now_s >= int(until[1]):
         return False
     # The macaroon is rebuilt instead of parsed. Some clients add the preimage to it as a caveat.
