@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import signal
@@ -19,6 +20,9 @@ from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
 
 __all__ = ["run"]
+
+_GC_THRESHOLD = 2_000
+"""Only the garbage collector frees a closed HTTP connection. At a command's threshold, 50 MiB of them would pile up."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -66,6 +70,8 @@ def _serve(options: Namespace) -> None:
     seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
 
     def on_ready() -> None:
+        gc.freeze()
+        gc.set_threshold(_GC_THRESHOLD)
         print(json.dumps({"ready": True}), flush=True)
 
     serve(EventLog(), datadir, seed, on_ready, is_stopped=lambda: bool(received))
