@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import sys
 import time
@@ -13,14 +14,14 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext, suppress
 from functools import partial
-from itertools import cycle, islice, repeat
+from itertools import cycle, islice, repeat, takewhile
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.channel_load import CALLERS, Load, file_system, loaded, skipped
-from bench.channels import BATCH, SETTLE_S, TURNS, Figures
+from bench.channels import BATCH, TURNS, Figures
 from bench.metering import cost_of, profiled
 from bench.paywall_load import PRICE_SATS, RAISED, Answers, Paywall
 from bench.process import resident_mib
@@ -28,11 +29,17 @@ from bench.table import Cell, Table
 
 UNPAID = int(os.environ.get("ASSENT_BENCH_UNPAID", "20000"))
 
-WARM_UP = UNPAID // 4
-"""By default this exceeds the 4,096 callers that a rate limit remembers."""
+WARM_UP, WARM_UP_S = UNPAID // 4, 45
+"""The least requests and time. They fill the caches of callers and invoices, and outlast a payment's writes."""
 
 DISK_BAR_BYTES, MEMORY_BAR_KIB = 16_384, 1_024
 """For 20,000 requests, these are less than a byte on disk for each, and less than a hash in a Python list."""
+
+WARM_UP_BAR_KIB = 8_192
+"""This keeps the warm-up from hiding a large growth that has a bound."""
+
+IDLE_BYTES, IDLE_EVERY_S = 12_360, 20
+"""An idle service too rewrites the channels' capacity, through a write-ahead log that SQLite reuses at 4 MB."""
 
 SQL_NOISE = 500
 """The service's periodic work may differ by this many statements between two equal times."""
@@ -80,9 +87,17 @@ def _sizes(load: Load) -> dict[str, Size]:
     }
 
 
+def _warm_up(paywall: Paywall) -> list[dict[str, Size]]:
+    cold, end_s = _sizes(paywall.load), time.monotonic() + WARM_UP_S
+    paywall.ask(repeat("", WARM_UP), Answers())
+    paywall.ask(takewhile(lambda _: time.monotonic() < end_s, repeat("")), Answers())
+    return [cold, _sizes(paywall.load)]
+
+
 def _flood(paywall: Paywall, limit: str) -> Table:
     """Measure growth without payments, whose records would hide it."""
-    load, answers, sizes = paywall.load, Answers(), []
+    _say(f"{limit} limit, warming up")
+    load, answers, sizes = paywall.load, Answers(), _warm_up(paywall)
 
     def work() -> None:
         for count in (UNPAID // 2, UNPAID - UNPAID // 2):
@@ -90,11 +105,6 @@ def _flood(paywall: Paywall, limit: str) -> Table:
             paywall.ask(repeat("", count), answers)
             sizes.append(_sizes(load))
 
-    _say(f"{limit} limit, warming up")
-    settled_s = time.monotonic() + SETTLE_S
-    paywall.ask(repeat("", WARM_UP), Answers())
-    time.sleep(max(0.0, settled_s - time.monotonic()))
-    before = _sizes(load)
     with profiled(load.pids(), f"paywall-{limit}"):
         cost = cost_of(load.pids(), work)
     invoices, refused = len(answers.macaroons), answers.statuses[429]
@@ -102,25 +112,47 @@ def _flood(paywall: Paywall, limit: str) -> Table:
         raise RuntimeError(f"{UNPAID:,} requests got {invoices:,} distinct invoices: {answers.statuses}")
     paywall.buy(answers)
     load.shop.follow(1)
-    grown = [str(file) for name, size in before.items() for file in sizes[-1][name].files - size.files]
+    grown = [str(file) for name, size in sizes[1].items() for file in sizes[-1][name].files - size.files]
+    idle = Counter(service=IDLE_BYTES * math.ceil(cost.seconds / IDLE_EVERY_S))
     return _judged(
         f"paywall_flood_{limit}",
-        f"Growth during {UNPAID:,} unpaid requests at the {limit} limit, after {WARM_UP:,} to warm up",
-        ("process", "MiB before", "KiB more at half", "at the end", "bytes more on disk", "flat"),
-        [(name, *_growth(size, *(later[name] for later in sizes))) for name, size in before.items()],
+        f"Growth during {UNPAID:,} unpaid requests at the {limit} limit, after a warm-up",
+        (
+            "process",
+            "MiB cold",
+            "MiB warm",
+            "KiB more at half",
+            "at the end",
+            "disk bytes",
+            "if idle",
+            "flat",
+        ),
+        [(name, *_growth(idle[name], *(each[name] for each in sizes))) for name in sizes[0]],
         f"{invoices:,} got distinct invoices, of which lnd then paid the oldest, and {refused:,} got 429.",
         f"{UNPAID / cost.seconds:,.0f} requests a second. CPU milliseconds for each: "
         + ", ".join(f"{role} {ms / UNPAID:.2f}" for role, ms in cost.cpu_ms.items()),
-        f"Bars: {MEMORY_BAR_KIB:,} KiB of memory, and {DISK_BAR_BYTES:,} bytes in all files, logs included.",
+        f"Bars: {MEMORY_BAR_KIB:,} KiB of memory, {WARM_UP_BAR_KIB:,} in the warm-up, "
+        f"and {DISK_BAR_BYTES:,} bytes more than if idle, logs included.",
         f"Files that grew: {', '.join(grown) or 'none'}.",
     )
 
 
-def _growth(before: Size, half: Size, end: Size) -> tuple[Cell, ...]:
-    more_kib = [size.memory_kib - before.memory_kib for size in (half, end)]
-    more_bytes = (end.files - before.files).total()  # a file that shrinks offsets nothing
-    is_flat = max(more_kib) <= MEMORY_BAR_KIB and more_bytes <= DISK_BAR_BYTES
-    return before.memory_kib / 1024, *more_kib, more_bytes, _verdict(is_flat)
+def _growth(idle_bytes: int, cold: Size, warm: Size, half: Size, end: Size) -> tuple[Cell, ...]:
+    more_kib = [size.memory_kib - warm.memory_kib for size in (half, end)]
+    more_bytes = (end.files - warm.files).total()  # a file that shrinks offsets nothing
+    is_flat = (
+        warm.memory_kib - cold.memory_kib <= WARM_UP_BAR_KIB
+        and max(more_kib) <= MEMORY_BAR_KIB
+        and more_bytes <= idle_bytes + DISK_BAR_BYTES
+    )
+    return (
+        cold.memory_kib / 1024,
+        warm.memory_kib / 1024,
+        *more_kib,
+        more_bytes,
+        idle_bytes,
+        _verdict(is_flat),
+    )
 
 
 def _sale(paywall: Paywall) -> Figures:

@@ -6,7 +6,6 @@ import asyncio
 import itertools
 import os
 import re
-import socket
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -51,7 +50,7 @@ class Answers:
 
 
 class Paywall:
-    """One priced path. Each request has another page and source address, as in the flood that is hardest to limit."""
+    """One priced path. Each request has its own connection, page and source address, which costs the service most."""
 
     def __init__(self, load: Load) -> None:
         self.load, self._port, self._numbers = load, free_port(), itertools.count()
@@ -87,32 +86,28 @@ class Paywall:
             + (f"Authorization: L402 {credential}\r\n\r\n" if credential else "\r\n")
         ).encode()
 
+    async def _exchange(self, credential: str) -> str:
+        reader, writer = await asyncio.open_connection("127.0.0.1", self._port)
+        with closing(writer):
+            writer.write(self._request(credential))
+            head = (await reader.readuntil(b"\r\n\r\n")).decode()
+            await reader.readexactly(int(_LENGTH.findall(head)[0]))
+        return head
+
     def ask_once(self, credential: str = "") -> Answers:
-        """Make one request on a new connection."""
+        """Make one request."""
         answers = Answers()
-        with (
-            socket.create_connection(("127.0.0.1", self._port), PATIENCE_S) as line,
-            line.makefile("rb") as reply,
-        ):
-            line.sendall(self._request(credential))
-            head = b"".join(itertools.takewhile(bytes.strip, reply)).decode()
-            reply.read(int(_LENGTH.findall(head)[0]))
-        answers.add(head)
+        answers.add(asyncio.run(asyncio.wait_for(self._exchange(credential), PATIENCE_S)))
         return answers
 
     def ask(self, credentials: Iterable[str], answers: Answers) -> None:
-        """Make a request with each credential, which may be empty, over `CALLERS` connections without a pause."""
+        """Make a request with each credential, which may be empty, from `CALLERS` callers without a pause."""
         left = iter(credentials)
 
         async def call() -> None:
-            reader, writer = await asyncio.open_connection("127.0.0.1", self._port)
-            with closing(writer):
-                for credential in left:
-                    writer.write(self._request(credential))
-                    async with asyncio.timeout(PATIENCE_S):
-                        head = (await reader.readuntil(b"\r\n\r\n")).decode()
-                        await reader.readexactly(int(_LENGTH.findall(head)[0]))
-                    answers.add(head)
+            for credential in left:
+                async with asyncio.timeout(PATIENCE_S):
+                    answers.add(await self._exchange(credential))
 
         async def call_all() -> None:
             await asyncio.gather(*(call() for _ in range(CALLERS)))
