@@ -82,6 +82,7 @@ class ChannelWorker:
         """Take a round without waiting for the network. Return True while a payment or an answer is awaited."""
         self._line.connection.poll()
         arrived, stamp = self._line.take(), log_stamp(self._datadir)
+        was_asked = self._desk.is_busy  # the next batch of public invoices often follows an answer at once
         self._desk.step(self._line, lambda: theft_warning(self._wallet))
         is_due, has_changed = time.monotonic() >= self._look_at, False
         if is_due and stamp != self._indexed:
@@ -99,7 +100,7 @@ class ChannelWorker:
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
-        return self._payments.is_busy or self._desk.is_busy
+        return self._payments.is_busy or self._desk.is_busy or was_asked
 
     @property
     def busy_pause_s(self) -> float:
