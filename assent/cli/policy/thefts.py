@@ -118,6 +118,7 @@ def _service_lines(survey: TokenSurvey, daily: Mapping[str, int]) -> Iterator[st
     if survey.of_machine:
         yield "Whoever takes the wallet service's machine has no daily sum, and spends at most"
         yield from _token_lines(survey.of_machine)
+        yield "  Under any policy, that thief can make channels close by force, at your cost."
         yield "  If a node runs there too, see that node's figures above."
 
 

@@ -153,6 +153,12 @@ class Invoices:
         issued, records = self.find(payment_hash), self._wallet.records
         if issued is not None and issued.preimage:
             return issued
+        if (
+            issued is not None
+            and issued.client != client
+            and self._wallet.context.roster.client(issued.client)
+        ):
+            raise Refusal(Trouble.BAD_REQUEST, "another client has made this invoice; cancel it there")
         # An entry in flight is never replaced, so its `accept` is as final as a certified one.
         steps = () if records.pending is None else records.pending.steps
         coming = {step.invoice.payment_hash for step in steps if isinstance(step, Accept)}

@@ -252,7 +252,7 @@ class HostedWallet:
             self.announcements.store(self.visits.rounds)
         parts.rounds.flush()
         self.handover.flush()
-        self._delete_used_books()
+        self._delete_spent_books()
         for batch in self._claims.tick(now_ms, parts.context.turn.random):
             parts.rounds.send((batch.member,), batch.orders, batch.session_id)
         return self._claims.due_ms(now_ms)
@@ -281,13 +281,16 @@ class HostedWallet:
         for worker in workers.all if workers is not None and hosted.note != note else ():
             worker.hurry()
 
-    def _delete_used_books(self) -> None:
+    def _delete_spent_books(self) -> None:
+        """Delete the books that no channel can use. A stolen client could otherwise fill the host for ever."""
         parts = self.parts
-        books, state = parts.context.books, parts.records.state
+        books, state, roster = parts.context.books, parts.records.state, parts.context.roster
         counts = len(state.channels), len(state.used_ids)
         if books is not None and parts.log.is_current and counts != self._tidied:
             self._tidied = counts
             in_use = {channel.proposal.book.id for channel in state.channels}
+            coming = {proposal.book.id for proposal in parts.reserved()}
             for header in list(books.headers(parts.group)):
-                if header.id not in in_use and header.id in state.used_ids:
+                is_void = not roster.role_of(header.dealer) and header.id not in coming
+                if header.id not in in_use and (header.id in state.used_ids or is_void):
                     books.delete(parts.group, header.id)
