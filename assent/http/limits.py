@@ -20,15 +20,16 @@ class RateLimit:
         self._per_second = per_second
         self._buckets: dict[Hashable, tuple[float, float]] = {}
 
-    def count(self, caller: Hashable) -> None:
-        """Count one request. Raise UsageError if the caller has made too many."""
+    def count(self, caller: Hashable, spare: float = 0.0) -> None:
+        """Count one request. Raise UsageError if it would not leave the share `spare` of the bucket."""
         now_s, burst = time.monotonic(), _BURST_S * self._per_second
         left, since_s = self._buckets.pop(caller, (burst, now_s))
         left = min(burst, left + (now_s - since_s) * self._per_second)
-        self._buckets[caller] = (left - 1 if left >= 1 else left), now_s
+        fits = left >= 1 + spare * burst
+        self._buckets[caller] = left - fits, now_s
         if len(self._buckets) > _MOST_CALLERS:
             del self._buckets[next(iter(self._buckets))]
-        if left < 1:
+        if not fits:
             raise UsageError(
                 f"more than {self._per_second:,} requests a second; repeat this one in a moment",
                 code="rate-limited",

@@ -12,12 +12,15 @@ from assent.events import Progress
 from assent.service.delivery.destinations import start_deliveries
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
-from cluster.errors import ClusterError
+from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Keys
 
 if TYPE_CHECKING:
+    from assent._client.channels.invoices.unstored import UnstoredWish
     from assent._client.channels.offer_replies import OfferDesk
+    from assent.http.unstored_intake import UnstoredIntake
+    from taproot.spend import Invoice
 
 __all__ = ["OptionalParts"]
 
@@ -34,6 +37,7 @@ class OptionalParts:
         """Why each part that should run does not."""
         self.desks: dict[bytes, OfferDesk] = {}
         """By wallet id. The API fetches offers' invoices over the connection of that wallet's worker."""
+        self._intake: UnstoredIntake | None = None
         self._running: set[StoppedPart] = set()
         self._retry, self._stack = Retry(_LONGEST_RETRY_S), ExitStack()
 
@@ -44,6 +48,7 @@ class OptionalParts:
         starts = {
             StoppedPart.SETTINGS: self._read_settings,
             StoppedPart.HTTP: self._listen,
+            StoppedPart.SALES: self._find_wallet,
             StoppedPart.PUBLIC: self._listen_in_public,
         }
         for part in (part for part in starts if part not in self._running):
@@ -76,12 +81,23 @@ class OptionalParts:
                 serving_http(self._progress, self._datadir, self._keys, config, self.desks)
             )
 
+    def _find_wallet(self) -> None:
+        if (config := self.settings.public) is not None and (config.paywall or config.addresses):
+            from assent.http.public.server import intake_of
+
+            self._intake = intake_of(self._datadir, self._keys, config.wallet, self.desks)
+
+    async def _issue(self, wish: UnstoredWish) -> Invoice:
+        if self._intake is None:
+            raise StateError(StoppedPart.SALES.consequence, code="no-channel-wallet")
+        return await self._intake.submit(wish)
+
     def _listen_in_public(self) -> None:
         if (config := self.settings.public) is not None:
             from assent.http.public.server import serving_public
 
             self._stack.enter_context(
-                serving_public(self._progress, self._datadir, self._keys, config, self.desks)
+                serving_public(self._progress, self._datadir, self._keys, config, self._issue)
             )
 
     def _note_failure(self, part: StoppedPart, error: ClusterError) -> None:

@@ -84,7 +84,7 @@ class Site(ExitStack):
         self.keys, self.wallet, self.logged, self.names = home.world.keys["client"], Recorder(), [], {}
         patch.setattr(server, "Methods", lambda *_: self.wallet)
         config = PublicConfig("http://127.0.0.1", "127.0.0.1", 0, None, 20, (), ())
-        serving = server.serving_public(self.logged.append, self.datadir, self.keys, config, {})
+        serving = server.serving_public(self.logged.append, self.datadir, self.keys, config, None)
         self.port = self.enter_context(serving)
         self.logged.clear()
 

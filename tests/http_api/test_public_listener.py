@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from worlds.channel_client import Purse, lay_down
 from worlds.http_api import ApiClient, new_token
-from worlds.paywall import SETTINGS, Paywall
+from worlds.paywall import SETTINGS, Paywall, paywall
 from worlds.ports import free_port
 
 from assent._client.channels.news_line import news_line
@@ -102,15 +102,26 @@ def test_asking_for_invoices_fills_no_disk(purse):
     requests = [purse.wall.check, lambda: purse.wall.get("/.well-known/lnurlp/tips", amount=100_000)] * 20
     with started(purse) as parts:
         served(purse, parts, *requests)  # a new worker first stores the channels' history
-        purse.cluster.run(ms=120_000)  # the last entry of an earlier payment comes late
+        purse.cluster.run(ms=120_000)  # members store records for a minute after an earlier test's payment
         before = stored()
         assert [answer.status for answer in served(purse, parts, *requests)] == [402, 200] * 20
         assert stored() == before
 
 
-def test_a_listener_that_cannot_start_says_why_and_leaves_the_other_running(purse):
-    with started(purse, "wallet: vault") as parts:
-        assert "vault" in parts.stopped[StoppedPart.PUBLIC]
+@pytest.mark.parametrize("setting", ["wallet: vault", "wallet: typo", ""])
+def test_a_wrong_or_ambiguous_wallet_stops_only_new_invoices(purse, monkeypatch, setting):
+    with paywall() as earlier:
+        bought = earlier.buy()
+    if not setting:
+        monkeypatch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
+    with started(purse, setting) as parts:
+        assert [purse.wall.check("/paid/a", shown).status for shown in (bought, "")] == [200, 503]
+        assert list(parts.stopped) == [StoppedPart.SALES] and "vault" in parts.stopped[StoppedPart.SALES]
+
+
+def test_a_listener_that_cannot_start_leaves_the_other_running(purse):
+    with socket.create_server(("127.0.0.1", purse.wall.port)), started(purse) as parts:
+        assert list(parts.stopped) == [StoppedPart.PUBLIC]
         assert ApiClient(purse.private_port).get("/v1/wallets").status == 401
     with socket.create_server(("127.0.0.1", purse.private_port)), started(purse) as parts:
         assert (list(parts.stopped), purse.wall.get("/").status) == ([StoppedPart.HTTP], 404)

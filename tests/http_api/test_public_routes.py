@@ -13,6 +13,7 @@ from worlds.paywall import AMBIGUOUS, DEARER, SETTINGS, UNPRICED, paywall
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
+from assent.http.public.fair_limit import FairLimit
 from cluster.errors import PeerError
 
 TIPS = "/.well-known/lnurlp/tips"
@@ -87,8 +88,27 @@ def test_a_crawler_shuts_out_no_other_buyer(limited, crawler):
 
 def test_many_callers_use_up_only_their_route(limited):
     bought = limited.buy()
-    assert [limited.check(caller=f"192.0.2.{n}").status for n in range(41)] == [402] * 39 + [429] * 2
+    assert [limited.check(caller=f"198.18.{n}.1").status for n in range(41)] == [402] * 39 + [429] * 2
     assert (limited.check("/paid/a", bought).status, limited.get(TIPS, amount=100_000).status) == (200, 200)
+
+
+@pytest.mark.parametrize(
+    ("crawlers", "count"),
+    [("198.18.{}.1", 10), ("198.18.{}.1", 60), ("192.0.2.{}", 256), ("2001:db8:{}::1", 999)],
+)
+def test_a_quiet_buyer_goes_before_many_crawlers(limited, monkeypatch, crawlers, count):
+    for number in range(300):
+        monkeypatch.setattr("assent.http.limits.time.monotonic", lambda now_s=number // 50: now_s)
+        limited.check(caller=crawlers.format(number % count))
+    assert [limited.check(caller=buyer).status for buyer in ("203.0.113.1", "3fff::1")] == [402, 402]
+    assert len(limited.wishes) <= 40 + 5 * 20
+
+
+def test_callers_are_forgotten():
+    limit = FairLimit(100_000)
+    for number in range(20_000):
+        limit.count("route", f"3fff:{number:x}::1")
+    assert len(limit._had) < 10_000
 
 
 def test_idle_connections_and_a_silent_host_leave_space_for_passes(monkeypatch):

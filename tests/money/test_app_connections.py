@@ -207,7 +207,7 @@ def test_the_service_names_a_link_that_a_restored_directory_has_revived(purse, t
         f"public: {{url: 'https://news.example', listen: {free_port()}}}", ""
     ).public
     told, purse.keys.macaroon_key = [], lambda: bytes(32)
-    with serving_public(told.append, purse.datadir, purse.keys, config, {}):
+    with serving_public(told.append, purse.datadir, purse.keys, config, None):
         assert ValidLinks(("app",)) in told
 
 

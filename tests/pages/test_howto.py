@@ -52,8 +52,9 @@ def mentioned(page: str) -> list[str]:
     return re.findall(r"`assent ([a-z-]+(?: [^`]*)?)`", PAGES[page])
 
 
-# test_policy_recipes.py puts the recipes into a ready policy, and runs them.
-PROFILES = [(page, text) for page in PAGES if page != "write-a-policy.md" for text in blocks(page, "yaml")]
+# test_policy_recipes.py and test_public_settings.py put these pages' excerpts into a ready policy, and run them.
+MERGED = "write-a-policy.md", "sell-a-page.md"
+PROFILES = [(page, text) for page in PAGES if page not in MERGED for text in blocks(page, "yaml")]
 
 
 def test_the_reference_names_every_profile() -> None:

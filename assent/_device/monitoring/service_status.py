@@ -17,12 +17,17 @@ class StoppedPart(StrEnum):
     SETTINGS = "settings"
     HTTP = "http"
     PUBLIC = "public"
+    SALES = "sales"
 
     @property
     def consequence(self) -> str:
         """What is off, and until when."""
         if self is StoppedPart.PUBLIC:
-            return "payments go on, but all under `public` in service.yaml is off until this is corrected"
+            return "payments go on, but all under `public` in service.yaml is off until it can listen"
+        if self is StoppedPart.SALES:
+            return (
+                "public routes make no invoices; set `public.wallet` in service.yaml, and restart the service"
+            )
         if self is StoppedPart.HTTP:
             return "payments go on, but the HTTP API is off until it can listen"
         return "payments go on, but the HTTP API, webhooks and notifications are off until this is corrected"

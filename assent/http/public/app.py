@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import re
 import time
@@ -18,7 +17,7 @@ from assent._client.channels.invoices.unstored import UnstoredWish
 from assent._client.public_config import OwnAddress, PublicConfig
 from assent.events import Progress
 from assent.http.failures import RequestFailed
-from assent.http.limits import RateLimit
+from assent.http.public.fair_limit import FairLimit
 from assent.http.public.passes import admits, macaroon, price_of
 from cluster.errors import ClusterError, StateError, UsageError
 from taproot.spend import Invoice
@@ -49,18 +48,15 @@ class PublicApp:
     ) -> None:
         self._progress, self._config, self._key, self._issue = progress, config, key, issue
         self._addresses = {_ADDRESSES + address.name: address for address in config.addresses}
-        rate = config.invoices_per_second
-        self._by_route, self._by_caller, self._log_at_s = RateLimit(rate), RateLimit(rate // 10), 0.0
+        self._limit, self._log_at_s = FairLimit(config.invoices_per_second), 0.0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one request. Every error has the form of LUD-06, with our code."""
         try:
             response = await self._answer(Request(scope))
         except ClusterError as error:
-            status, body = (
-                _STATUS.get(error.code, 400),
-                {"status": "ERROR", "reason": str(error), "code": error.code},
-            )
+            status = _STATUS.get(error.code, 400)
+            body = {"status": "ERROR", "reason": str(error), "code": error.code}
             response = JSONResponse(body, status, {"retry-after": "1"} if status in (429, 503) else {})
         response.headers.update(_HEADERS)
         if scope["path"].startswith(_ADDRESSES):
@@ -110,14 +106,10 @@ class PublicApp:
         return JSONResponse({"pr": (await self._invoice(request, wish)).text, "routes": []})
 
     async def _invoice(self, request: Request, wish: UnstoredWish) -> Invoice:
-        # In this order, so that a caller's refused requests take nothing from the other callers.
-        self._by_caller.count(_caller(request))
-        self._by_route.count(wish.route)
+        self._limit.count(wish.route, ",".join(request.headers.getlist("x-forwarded-for")))
         connection = request.scope["state"]["connection"]
         try:
-            with connection.all.working(
-                connection, wish.route.encode()
-            ):  # this leaves connections for passes
+            with connection.all.working(connection, wish.route.encode()):  # leaves connections for passes
                 return await self._issue(wish)
         except Exception as error:
             if time.monotonic() >= self._log_at_s:
@@ -125,13 +117,3 @@ class PublicApp:
                 self._progress(RequestFailed(failed.code, f"public route {wish.route}: {failed.reason}"))
             # The cause may name the owner's machines, files or balance.
             raise StateError("no invoice can be made now; try again later", code="service-busy") from None
-
-
-def _caller(request: Request) -> bytes:
-    """Return the address that the proxy added last. One IPv6 customer may have a whole /48."""
-    last = ",".join(request.headers.getlist("x-forwarded-for")).rpartition(",")[2]
-    try:
-        address = ipaddress.ip_address(last.strip())
-    except ValueError:
-        return b""
-    return (getattr(address, "ipv4_mapped", None) or address).packed[:6]

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing, contextmanager
-from functools import cache, partial
+from functools import partial
 
 from assent._client.channels.host_link import channel_wallet
+from assent._client.channels.invoices.unstored import UnstoredWish
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.public_config import PublicConfig
 from assent._client.records import wallets_of_client
@@ -22,8 +23,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import raise_descriptors
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
+from taproot.spend import Invoice
 
-__all__ = ["PublicListening", "serving_public"]
+__all__ = ["PublicListening", "intake_of", "serving_public"]
 
 _NAME = "the public listener"
 
@@ -48,27 +50,30 @@ class ValidLinks(Event, frozen=True):
         return f"valid NWC links: {', '.join(self.names)}; after a restore, repeat any later `assent token revoke`"
 
 
+def intake_of(datadir: DataDir, keys: Keys, name: str, desks: dict[bytes, OfferDesk]) -> UnstoredIntake:
+    """Return what makes the invoices of this channel wallet, or of the only one. Raise ConfigError if none fits."""
+    with opened(datadir, "client") as party:
+        wallet = KnownWallet.of(channel_wallet(wallets_of_client(party), name)).wallet
+    return UnstoredIntake(desks.setdefault(wallet.wallet_id, OfferDesk(datadir)), keys, wallet)
+
+
 @contextmanager
 def serving_public(
-    progress: Progress, datadir: DataDir, keys: Keys, config: PublicConfig, desks: dict[bytes, OfferDesk]
+    progress: Progress,
+    datadir: DataDir,
+    keys: Keys,
+    config: PublicConfig,
+    issue: Callable[[UnstoredWish], Awaitable[Invoice]],
 ) -> Iterator[int]:
     """Serve for the duration of a `with` block, and yield the port. Raise ConfigError if that cannot start."""
     with needing_extra(_NAME, "public"):
         from assent.http.connections import Connections
         from assent.http.public.app import PublicApp
 
-    @cache
-    def intake() -> UnstoredIntake:
-        with opened(datadir, "client") as party:
-            wallet = KnownWallet.of(channel_wallet(wallets_of_client(party), config.wallet)).wallet
-        return UnstoredIntake(desks.setdefault(wallet.wallet_id, OfferDesk(datadir)), keys, wallet)
-
-    if config.paywall or config.addresses:  # apps have wallets of their own
-        intake()
     if names := tuple(each.record.name for each in AppConnections(datadir, keys).live().values()):
         progress(ValidLinks(names))
     raise_descriptors()  # two full listeners would use all of the usual 1,024
-    app = PublicApp(progress, config, keys.macaroon_key(), lambda wish: intake().submit(wish))
+    app = PublicApp(progress, config, keys.macaroon_key(), issue)
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
         closing(Methods(progress, datadir, keys)) as methods,
