@@ -262,8 +262,26 @@ def test_invoices_are_made_as_apps_ask_for_them(apps):
 
 
 def test_an_app_gets_no_invoice_of_a_wallet_with_a_stolen_share(apps, monkeypatch):
-    monkeypatch.setattr("assent._client.channels.invoices.invoices.theft_warning", lambda _: "stolen")
-    assert apps.call("make_invoice", amount=5_000) == "RESTRICTED"
+    monkeypatch.setattr("assent.http.nwc.methods.theft_warning", lambda _: "stolen")
+    assert (apps.call("make_invoice", amount=5_000), apps.listed(unpaid=True)) == ("RESTRICTED", [])
+
+
+def test_a_hash_never_means_both_an_invoice_and_a_payment(apps, cluster):
+    apps.receive(made := apps.call("make_invoice", amount=1_500_000))
+    for text in (written(cluster, payment_hash=bytes.fromhex(made["payment_hash"])), made["invoice"]):
+        refusal, shown = apps.pay(text), apps.call("lookup_invoice", payment_hash=made["payment_hash"])
+        assert (refusal, shown["type"], shown["state"]) == ("PAYMENT_FAILED", "incoming", "settled")
+    assert apps.listed(unpaid=True) == [shown]
+
+
+def test_an_invoice_is_not_expired_while_it_may_prove_to_be_paid(apps, cluster, monkeypatch):
+    paid, _ = (apps.call("make_invoice", amount=1_500_000, expiry=60) for _ in range(2))
+    cluster.peer.pay(paid["invoice"], cluster.blocks.tip + 147, paid["amount"])
+    cluster.run(ms=3_000)
+    monkeypatch.setattr(Ledger, "now_ms", lambda _: cluster.now.wall_ms + 3 * 86_400_000)
+    assert [each["state"] for each in apps.listed(unpaid=True)] == ["pending", "pending"]
+    apps.serve(lambda it: not it.ledger.index.invoices.watched(0, 1))
+    assert [each["state"] for each in apps.listed(unpaid=True)] == ["expired", "settled"]
 
 
 def test_lists_are_filtered_and_their_pages_fit_an_event(apps, cluster):

@@ -12,6 +12,7 @@ from typing import Annotated, TypeVar
 import msgspec
 
 from assent._client.channels.invoices.wish import MAX_NOTE_BYTES, InvoiceWish
+from assent._client.channels.receivable import theft_warning
 from assent._client.channels.stored_capacity import read_totals
 from assent._client.payment_state.event_log import EventLog, EventType
 from assent._client.records import wallets_of_client
@@ -46,6 +47,7 @@ _METHODS = {
     "pay_invoice": Scope.PAY,
 }
 _NOTIFICATIONS = {"payment_received": Scope.RECEIVE, "payment_sent": Scope.PAY}
+_NOTIFIED = {EventType.INVOICE_PAID: "payment_received", EventType.PAYMENT_FINAL: "payment_sent"}
 _MOST_QUEUED, _EVENTS_AT_ONCE, _RETRY_S = 1_000, 200, 5.0
 
 
@@ -103,13 +105,10 @@ class Methods:
                 self._progress(failure.event)
             if method == "pay_invoice":
                 return None  # a payment may be stored
-            code = (
-                "RATE_LIMITED" if failure.status == 429 else "INTERNAL" if failure.status >= 500 else "OTHER"
-            )
-            message = failure.body.message
-        return json.dumps(
-            {"result_type": method, "error": {"code": code, "message": message[:1_000]}}
-        ).encode()
+            code = "INTERNAL" if failure.status >= 500 else "OTHER"
+            code, message = "RATE_LIMITED" if failure.status == 429 else code, failure.body.message
+        refusal = {"code": code, "message": message[:1_000]}
+        return json.dumps({"result_type": method, "error": refusal}).encode()
 
     async def _call(self, connection: Connection, method: str, key: str, params: _Params) -> object:
         token, allowed = connection.record, self.methods(connection)
@@ -141,23 +140,19 @@ class Methods:
         except UsageError as error:
             raise AppError("PAYMENT_FAILED", f"a connection pays only BOLT 11 invoices: {error}") from None
         paid = await self._payer.pay(token, key, invoice, params.get("amount"))
-        return {
-            "preimage": paid.preimage,
-            **({} if paid.fees_paid is None else {"fees_paid": paid.fees_paid}),
-        }
+        fee = {} if paid.fees_paid is None else {"fees_paid": paid.fees_paid}
+        return {"preimage": paid.preimage, **fee}
 
-    async def _make_invoice(self, token: TokenRecord, key: str, asked: _Wish) -> Transaction | None:
+    async def _make_invoice(self, token: TokenRecord, key: str, asked: _Wish) -> Transaction:
         note = asked.description.encode(errors="replace")[:MAX_NOTE_BYTES].decode(errors="ignore")
         wish = InvoiceWish(
             asked.amount, note, max(60, asked.expiry or 3_600), key, asked.description_hash, token.id
         )
+        if theft := await self._wallets.run_own(token, theft_warning):  # NIP-47 has no place for a warning
+            raise AppError("RESTRICTED", theft)
         [wallet] = await self._wallets.visible(token)
-        made = (await self._invoices.submit(wallet, token, wish))[0].invoice
-        if made.theft:  # NIP-47 has no place for a warning
-            raise AppError("RESTRICTED", made.theft)
-        return await self._payer.read(
-            token, lambda it: own_invoice(it, token.id, bytes.fromhex(made.payment_hash))
-        )
+        made, _ = await self._invoices.submit(wallet, token, wish)
+        return await self._lookup(token, _Named(made.invoice.payment_hash))
 
     async def _lookup(self, token: TokenRecord, asked: _Named) -> Transaction:
         if not (asked.payment_hash or asked.invoice):
@@ -165,10 +160,11 @@ class Methods:
         named = None if asked.payment_hash else parse_invoice(asked.invoice, None)
         payment_hash = named.payment_hash if named else bytes.fromhex(asked.payment_hash)
         invoice = await self._payer.read(token, lambda ledger: own_invoice(ledger, token.id, payment_hash))
-        if invoice and named and invoice.invoice != named.text:
-            invoice = None  # anybody can write an invoice with one of our hashes and another amount
-        payment, _ = await self._payer.look(token, payment_hash)
-        if (shown := payment if payment and payment.state != "failed" else invoice or payment) is None:
+        # Anybody can write an invoice with one of our hashes and another amount.
+        if invoice and (named is None or invoice.invoice == named.text):
+            return invoice
+        shown, _ = await self._payer.look(token, payment_hash)
+        if shown is None:
             raise AppError("NOT_FOUND", "this connection has no such invoice or payment")
         return shown
 
@@ -194,11 +190,9 @@ class Methods:
                 has_events |= cursors.get(wallet_id) != before
                 for kind, token_id, shown in news:
                     self._payer.wake(token_id, bytes.fromhex(shown.payment_hash))
+                    plain = msgspec.json.encode({"notification_type": kind, "notification": shown})
                     for connection in (it for it in live() if kind and it.record.id == token_id):
-                        notify(
-                            connection,
-                            msgspec.json.encode({"notification_type": kind, "notification": shown}),
-                        )
+                        notify(connection, plain)
             if not has_events:
                 since_ms = now_ms
                 await asyncio.wait([commit])
@@ -214,16 +208,11 @@ def _news(
     cursor: str | None, since_ms: int, wallet: SyncedWallet
 ) -> tuple[str, list[tuple[str, bytes, Transaction]]]:
     """Return the next cursor, and for each change the notification's type or "", the token's id and the transaction."""
-    log, names = (
-        EventLog(wallet.book),
-        {EventType.INVOICE_PAID: "payment_received", EventType.PAYMENT_FINAL: "payment_sent"},
-    )
+    log = EventLog(wallet.book)
     with wallet.book.reading():
         events = log.after(cursor := cursor or log.before(since_ms), _EVENTS_AT_ONCE)
-        own = [
-            (names.get(event.type, ""), *it) for event in events if (it := concerned(wallet.ledger, event))
-        ]
-    news = [(kind if shown.preimage else "", token_id, shown) for kind, token_id, shown in own]
+        own = [(event.type, *it) for event in events if (it := concerned(wallet.ledger, event))]
+    news = [(_NOTIFIED.get(kind, "") if shown.preimage else "", token, shown) for kind, token, shown in own]
     return events[-1].cursor if events else cursor, news
 
 

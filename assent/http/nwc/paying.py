@@ -101,6 +101,8 @@ class Payer:
         order = Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name)
         if not _remember(ledger := wallet.ledger, key):
             return "PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one"
+        if ledger.index.invoices.with_hash(invoice.payment_hash):  # apps look both kinds up by the hash alone
+            return "PAYMENT_FAILED", "this wallet has made an invoice with that hash, and cannot pay itself"
         try:
             order = channel_order(order, invoice.text, wallet.book.wallet.network)
         except UsageError as error:
@@ -131,4 +133,4 @@ def _refusal(error: ClusterError) -> tuple[str, str]:
 
 def _failure(reason: str) -> tuple[str, str]:
     lacks_funds = "payment-no-capacity" in reason or "payment-no-channel" in reason
-    return "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"nothing was paid: {reason}"
+    return "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"this attempt failed: {reason}"

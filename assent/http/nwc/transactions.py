@@ -89,9 +89,11 @@ def own_invoice(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
     if stored is None or INVOICE_TOKEN.get(record := stored.record) != token_id:
         return None
     paid, end_ms = stored.paid, record.at_ms if stored.cancelled else record.expires_ms
+    # Its expiry alone proves nothing: it may have been paid while we could not ask the host.
+    is_watched = ledger.book.scalar("SELECT is_watched FROM own_invoice WHERE hash = ?", payment_hash)
     return Transaction(
         type="incoming",
-        state="settled" if paid else "expired" if ledger.now_ms() >= end_ms else "pending",
+        state="settled" if paid else "pending" if is_watched and not stored.cancelled else "expired",
         invoice=record.invoice,
         description=record.note,
         payment_hash=payment_hash.hex(),

@@ -47,7 +47,7 @@ class ValidLinks(Event, frozen=True):
 
     def describe(self) -> str:
         """Return their names."""
-        return f"valid NWC links: {', '.join(self.names)}; after a restore, repeat any later `assent token revoke`"
+        return f"valid NWC links: {', '.join(self.names)}; after a restore, revoke them and create new ones"
 
 
 def intake_of(datadir: DataDir, keys: Keys, name: str, desks: dict[bytes, OfferDesk]) -> UnstoredIntake:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from worlds.paper_money import a_home
 
 from assent._client.tokens import tokens
+from assent._client.tokens.connections import _connection
 from assent._client.tokens.tokens import NewToken, TokenOrder, TokenStore, create_token, revoke_token
 from assent._client.tokens.use import list_tokens
 from cluster.admin.sessions import Sessions
@@ -174,6 +175,7 @@ def test_an_unlocked_terminal_cannot_sign_a_token(home, client, monkeypatch):
         unsigned = replace(client.create().record, id=bytes(16), instruction=None)
         with opened(client.datadir) as party:
             as_for_a_payment = sign_instruction(lent, cluster_id, bytes(32), tokens._digest(party, unsigned))
+        assert code_of(_connection, lent, unsigned, bytes(32)) == "passphrase-required"
     client.append(replace(unsigned, instruction=as_for_a_payment))
     assert len(list_tokens(client.datadir)) == 1
 
