@@ -9,7 +9,6 @@ import math
 import time
 from collections.abc import Callable
 from contextlib import closing
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 from assent._client.channels.capacity import CapacityWatch
@@ -73,6 +72,7 @@ class ChannelWorker:
         )
         self._history = HistoryUpkeep(wallet.ledger, line)
         self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
+        self._receipt_watch: ReceiptWatch | None = None
         self._health: ChannelHealth | None = None
         self._check_at = 0.0
         self._indexed, self._look_at = b"", 0.0
@@ -95,8 +95,8 @@ class ChannelWorker:
         if arrived or is_due or version != self._version or self._line.inbox.has_verdicts:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
-        if any(news.cursors or any(item.metadata for item in news.invoices) for news in arrived):
-            has_changed |= self._receipts.step(arrived)
+        if self._receipt_watch or any(item.metadata for news in arrived for item in news.invoices):
+            has_changed |= self._receipts().step(arrived)
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
@@ -116,11 +116,11 @@ class ChannelWorker:
         expects_news = look_at < math.inf or self._capacity.is_asking or self._desk.is_busy
         return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))
 
-    @cached_property
     def _receipts(self) -> ReceiptWatch:
         from assent._client.channels.invoices.receipts import ReceiptWatch  # only public routes need it
 
-        return ReceiptWatch(self._ledger, self._line, self._keys)
+        self._receipt_watch = self._receipt_watch or ReceiptWatch(self._ledger, self._line, self._keys)
+        return self._receipt_watch
 
     def _report_leftovers(self, stamp: bytes) -> None:
         """Index and report what a killed process, or a token's revocation, has stored."""
@@ -132,8 +132,8 @@ class ChannelWorker:
     def _check(self, status: Status | None) -> None:
         """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""
         wallet = self._line.wallet
-        if status is not None and status.receipts_end:
-            self._receipts.ask(status.receipts_end)
+        if status is not None and (status.receipts_end or self._line.former_hosts()):
+            self._receipts().ask(status.receipts_end)
         if status is None:
             self._health, self._check_at = without_host(wallet, self._health), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:

@@ -11,6 +11,7 @@ from worlds.channel_cluster import DEPTH, WALLET, ChannelCluster, channel_cluste
 from worlds.http_api import ApiClient, new_token
 from worlds.lnd import Lnd, confirm
 from worlds.ports import free_port
+from worlds.publisher import Publisher, hash_of
 from worlds.releases import mixed, needs_release, release
 
 from assent._client.service_config import service_file
@@ -216,3 +217,23 @@ def test_a_running_service_pays_after_an_older_host_has_restarted(opened_by, num
         pay("after")
     finally:
         cluster.run(CLIENT, "stop").need()
+
+
+@needs_release(13)
+def test_an_address_needs_a_new_host_but_no_new_member(opened_by):
+    upgrade = opened_by(13)
+    world, cluster, lnd = upgrade.world, upgrade.world.cluster, upgrade.lnd
+    paid, unpaid = world.invoice(RECEIVED_SATS), world.invoice(RECEIVED_SATS)
+    assert lnd.pay(paid)
+    cluster.upgrade(CLIENT)
+    us = Publisher(world, CLIENT)
+    us.port = us.public_port  # no proxy
+    us.configure(addresses=[{"name": "tips"}])
+    us.start_service()
+    path, log = "/.well-known/lnurlp/tips?amount=5000000", cluster.root / f"{CLIENT}.log"
+    world.until("the log says why", lambda: us.get(path).status == 503 and "0.14 or later" in log.read_text())
+    cluster.upgrade(COORDINATOR)
+    world.returns_to(lnd, upgrade.channel)
+    tip = world.until("it is signed", lambda: (answer := us.get(path)).status == 200 and answer["pr"])
+    assert lnd.pay(tip) and lnd.pay(unpaid) and world.receipt(paid) and world.receipt(unpaid)
+    us.check_booked(hash_of(tip), 5_000_000, "address:tips")

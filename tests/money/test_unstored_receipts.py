@@ -13,6 +13,7 @@ from money.test_channel_money import CHANNELS, books, events
 from worlds.channel_changes import Changing
 from worlds.channel_client import Purse
 from worlds.channel_members import HOST, OTHER
+from worlds.deleted_history import DAY_MS, delete_history
 from worlds.homely import PASS
 from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
@@ -22,8 +23,10 @@ from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent.http import unstored_intake
 from assent.service.channels import ChannelWorker
+from cluster.errors import AlreadyPaid, UsageError
 from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.protocol.payments import AskReceipts
+from cluster.features.channels.protocol.payments import AskReceipts, ConfirmBooked
+from cluster.protocol.records.table import read
 from lightning.invoices import read_payable
 
 # ruff: noqa: F811 -- fixtures
@@ -87,7 +90,12 @@ def test_a_receipt_has_its_event_and_its_rows_with_the_route(purse):
     shown = purse("invoice", "status", page.text)
     assert (shown["status"], shown["route"], shown["preimage"]) == ("paid", ROUTE, preimage.hex())
     assert events(purse)[0].invoice.route == ROUTE and ROUTE in books(purse)[0].values()
-    assert "address:aéé" in purse.printed("invoice", "list")
+    assert "address:aéé" in purse.printed("invoice", "list") and ROUTE in purse.printed("history", *CHANNELS)
+    assert "invoice:" not in purse.printed("invoice", "status", page.text)
+    purse("invoice", "cancel", page.text, fails=AlreadyPaid.exit_code)
+    for command in ("status", "cancel"):
+        purse.printed("invoice", command, sign(purse.cluster)[0].text, fails=UsageError.exit_code)
+        assert "has stored no invoice" in purse.said
 
 
 def test_the_intake_refuses_a_long_queue_a_theft_and_an_older_host(purse, monkeypatch):
@@ -118,8 +126,7 @@ def test_a_running_service_books_at_once_or_after_a_lost_message(purse, is_lost)
 
 
 def test_a_stopped_restored_or_recovered_client_catches_up(purse, monkeypatch, tmp_path):
-    for module in ("cluster.features.channels.host", "assent._client.channels.invoices"):
-        monkeypatch.setattr(f"{module}.receipts.MAX_BATCH", 2)
+    monkeypatch.setattr("cluster.features.channels.host.receipts.MAX_BATCH", 2)
     cluster = purse.cluster
     sold = sell(cluster)
     serve(purse)
@@ -130,10 +137,11 @@ def test_a_stopped_restored_or_recovered_client_catches_up(purse, monkeypatch, t
     with monkeypatch.context() as patch:
         patch.setattr(
             "assent._client.payment_state.ledger.Ledger.now_ms",
-            lambda *_: cluster.now.wall_ms + 7 * 86_400_000,
+            lambda *_: cluster.now.wall_ms + 7 * DAY_MS,
         )
         serve(purse)
     assert booked(purse) == sold
+    assert purse("invoice", "status", sold[-1])["paid_ms"] < cluster.now.wall_ms + 600_000
     purse.lose_database()
     serve(purse)
     assert ([row["id"] for row in books(purse)], list(events(purse))) == (sold, [])
@@ -150,10 +158,14 @@ def test_a_stopped_restored_or_recovered_client_catches_up(purse, monkeypatch, t
 def test_a_client_that_crashes_while_it_books_loses_nothing(purse, monkeypatch, step):
     serve(purse)
     sold = sell(purse.cluster, 2)
-    with purse.opened() as (client, wallet), monkeypatch.context() as patch:
+    with (
+        purse.opened() as (client, wallet),
+        news_line(client, wallet.known.wallet) as line,
+        monkeypatch.context() as patch,
+    ):
         patch.setattr(f"assent._client.payment_state.{step}", lambda *_: 1 / 0)
         with pytest.raises(ZeroDivisionError):
-            ReceiptWatch(wallet.ledger, None, client.keys).step([purse.cluster.ask_news(AskReceipts(b""))])
+            ReceiptWatch(wallet.ledger, line, client.keys).catch_up(b"end", 5)
     serve(purse)
     assert booked(purse) == sold
 
@@ -216,7 +228,84 @@ def test_a_receipt_that_only_a_lost_host_knew_is_paid_and_unexplained(purse):
     assert (booked(purse), unexplained_msat(purse)) == ([], MSAT)
 
 
-def test_the_list_of_receipts_outlasts_a_change_of_members():
+def test_the_list_of_receipts_outlasts_a_refresh_and_a_change_of_members():
     cluster = Changing(3, 4).accept()
-    sold = sell(cluster) + sell(cluster.replace("node3"))
+    sold, before = sell(cluster), cluster.state.epoch
+    cluster.approve(cluster.node_edits("node0"))
+    cluster.wait(lambda: cluster.state.epoch != before and cluster.hosted().parts.log.is_working)
+    cluster.settle(10_000)
+    sold += sell(cluster) + sell(cluster.replace("node3"))
     assert [item.payment_hash.hex() for item in cluster.ask_news(AskReceipts(b"")).invoices] == sold
+
+
+def hand_over(cluster, name):
+    cluster.shelves[name] |= cluster.books
+    cluster.hand_to(name)
+    cluster.connect()
+    cluster.wait(lambda: cluster.connection and cluster.peer.is_live)
+
+
+@pytest.mark.parametrize("reader", ["command", "service", "service before the old host returns"])
+def test_a_former_host_gives_the_receipts_that_were_not_fetched(purse, reader):
+    cluster = purse.cluster
+    sold = sell(cluster, 2)
+    if "returns" in reader:
+        cluster.stop(HOST)
+    hand_over(cluster, OTHER)
+    if "returns" in reader:
+        sold = sell(cluster) + sold
+        serve(purse, 25_000)
+        cluster.restart(HOST)
+    purse("channel", "list", *PASS) if reader == "command" else serve(purse, 25_000)
+    assert booked(purse) == sold and not unexplained_msat(purse)
+
+
+def test_a_host_that_is_named_again_takes_no_second_payment(purse):
+    cluster, [invoice] = purse.cluster, sign(purse.cluster)
+    cluster.tamper = lambda _, order, reply: None if isinstance(order, AskPreimage) else reply
+    [htlc_id] = cluster.peer.pay(invoice.text, cluster.blocks.tip + 147)
+    cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
+    hand_over(cluster, OTHER)
+    cluster.tamper = None
+    cluster.wait(lambda: htlc_id in cluster.peer.results)
+    sell(cluster)
+    former, present = (cluster.hosted(name).parts.records for name in (HOST, OTHER))
+    cluster.wait(lambda: former.state.height == present.state.height)
+    hand_over(cluster, HOST)
+    assert cluster.now_s < invoice.expires_s and pay(cluster, invoice) == FAILED
+
+
+def test_the_host_deletes_booked_receipts_and_still_lists_the_others(purse, monkeypatch):
+    monkeypatch.setattr("cluster.features.channels.host.receipts.MAX_BATCH", 2)
+    cluster = purse.cluster
+    sold = [each for _ in range(5) for each in sell(cluster)]
+    unbooked, end = [sold.pop(2)], cluster.status().receipts_end
+    cluster.ask_news(ConfirmBooked((), tuple(map(bytes.fromhex, sold))))
+    cluster.be_paid(cluster.invoice(MSAT))
+    for _ in range(2):
+        delete_history(cluster, HOST)
+        cluster.restart(HOST)
+        cluster.connect()
+        cluster.wait(lambda: cluster.connection and cluster.peer.is_live)
+    kept = (read(it) for it in cluster.seats[HOST].disk if it.kind == "channel-item" and it.side)
+    assert sum(it.shelf == "receipts" for it in kept) == 2, "the unbooked, and the last"
+    unbooked += sell(cluster)
+    assert len(cluster.ask_news(AskReceipts(end)).invoices) == 1
+    serve(purse)
+    assert booked(purse) == unbooked
+
+
+def test_a_closing_channel_ends_its_receipt_and_gets_no_further_invoice(purse):
+    cluster, (first, late) = purse.cluster, sign(purse.cluster, 2)
+    cluster.tamper = lambda _, order, reply: None if isinstance(order, AskPreimage) else reply
+    cluster.peer.pay(first.text, cluster.blocks.tip + 147)
+    cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
+    [htlc_id] = cluster.peer.pay(late.text, cluster.blocks.tip + 147, MSAT - 1)
+    cluster.close()
+    cluster.wait(lambda: cluster.hosted().parts.channels[cluster.channel_id].is_ending)
+    assert sign(cluster)[0].code == "channel-refused"
+    cluster.tamper = None
+    cluster.wait(lambda: cluster.blocks.mempool)
+    serve(purse)
+    assert cluster.peer.results[htlc_id] == FAILED
+    assert [it["payment_hash"] for it in purse("invoice", "list")["invoices"]] == [first.payment_hash.hex()]

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from assent._client.channels.host_link import ANSWER_S, older_coordinator, run_call
-from assent._client.channels.host_search import HostSearch, known_host
+from assent._client.channels.host_search import HostSearch, known_change, known_host
 from assent._client.session import ClientSession
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
@@ -70,6 +70,11 @@ class NewsLine:
         """True if the host has greeted with that release or a later one."""
         return self.host.identity in self.connection.client.payees.carriers
 
+    def former_hosts(self) -> set[bytes]:
+        """Return the other coordinators that have greeted with release 14, if the host has ever changed."""
+        others = self.connection.client.payees.carriers.keys() - {self.host.identity}
+        return others if known_change(self.connection, self.wallet) else set()
+
     def require_release_14(self, action: str) -> None:
         """Raise PeerError if the host does not answer, or is too old for `action`."""
         if not self.has_release_14:
@@ -85,9 +90,9 @@ class NewsLine:
             code="coordinator-too-old",
         )
 
-    def send(self, asks: PaymentAsks | FetchInvoice) -> HostCall:
-        """Send a request, and repeat it until it is answered or the returned call is ended."""
-        call = self._call(asks)
+    def send(self, asks: PaymentAsks | FetchInvoice, to: bytes = b"") -> HostCall:
+        """Send a request, by default to the host, and repeat it until it is answered or the returned call is ended."""
+        call = self._call(asks, to)
         self.connection.send(self.connection.client.call_host(call, now(), os.urandom(32)))
         return call
 
@@ -155,9 +160,11 @@ class NewsLine:
         if (host := known_host(self.connection, self.wallet)) is not None and host != self.host:
             self.host, self.inbox.host, self.latest = host, host.identity, None
 
-    def _call(self, asks: PaymentAsks | FetchInvoice) -> HostCall:
+    def _call(self, asks: PaymentAsks | FetchInvoice, to: bytes = b"") -> HostCall:
         topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
-        return HostCall(topic, os.urandom(32), (self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS)
+        return HostCall(
+            topic, os.urandom(32), (to or self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS
+        )
 
     def _read(self, payload: bytes) -> News:
         try:

@@ -47,7 +47,7 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             if not has_service(wallet):
                 with suppress(ClusterError):
                     catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
-                    if status.receipts_end:
+                    if status.receipts_end or line.former_hosts():
                         from assent._client.channels.invoices.receipts import ReceiptWatch
 
                         ReceiptWatch(wallet.ledger, line, client.keys).catch_up(status.receipts_end, answer_s)

@@ -55,7 +55,7 @@ CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
 CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watched;
 CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
 CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled BLOB) STRICT;
-CREATE TABLE IF NOT EXISTS receipt_cursor (only INTEGER PRIMARY KEY CHECK (only = 1), cursor BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS receipt_list (host BLOB PRIMARY KEY, cursor BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;

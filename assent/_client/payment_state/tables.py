@@ -102,15 +102,8 @@ TABLES = (
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _REBUILT = (
-    *(
-        "channel_account",
-        "side_record",
-        "untold_booking",
-        "receipt_cursor",
-        "app_token",
-        "app_charge",
-        "app_transaction",
-    ),
+    *("channel_account", "side_record", "untold_booking", "receipt_list"),
+    *("app_token", "app_charge", "app_transaction"),
     *("payment_log", "payment_record", "payment_attempt", "payment_request", "payment_source"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *(

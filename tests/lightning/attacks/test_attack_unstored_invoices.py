@@ -13,12 +13,12 @@ from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.invoices.unstored import UnstoredWish, mac_key, mac_of
 from cluster.features.channels.host.allowances import Allowances
-from cluster.features.channels.protocol.payments import AskReceipts, SignInvoices
+from cluster.features.channels.protocol.payments import AskReceipts, SignInvoices, UnstoredInvoice
 from cluster.features.channels.protocol.unstored import read_metadata
 from cluster.signer.node.owner_commands import Freeze
 from curve import Point, SecretScalar
 from frost.locks import make_lock
-from lightning.invoices import read_payable
+from lightning.invoices import InvoiceTerms, read_payable, write_invoice
 from lightning.onion.codes import Code
 from lightning.preimages import hash_of, invoice_label
 
@@ -91,6 +91,52 @@ def test_altered_metadata_is_failed_and_closes_no_channel(cluster):
     for data in (*(each.packed() for each in altered), b"", b"x", bytes(900)):
         assert pay(cluster, invoice, metadata=data) == FAILED
     assert not is_stored(cluster, invoice) and not cluster.channel.must_close
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+def test_a_part_with_other_metadata_neither_counts_nor_spoils_a_payment(cluster, is_first):
+    [invoice], peer, expiry = sign(cluster), cluster.peer, cluster.blocks.tip + 147
+    order = (b"x", None) if is_first else (None, b"x")
+    ids = {it: peer.pay(invoice.text, expiry, metadata=it, sign=it == order[1])[0] for it in order}
+    cluster.wait(lambda: peer.is_quiet)
+    assert peer.results[ids[b"x"]] == FAILED != peer.results[ids[None]]
+
+
+def test_the_hash_of_a_stored_invoice_is_not_sold_for_less(cluster):
+    stored, key = cluster.invoice(9 * MSAT), cluster.group.key
+    label, terms = invoice_label(key, stored.payment_hash, MSAT), terms_of(cluster, sign(cluster)[0])
+    lock = make_lock(SecretScalar.derive("test", b""), Point.from_bytes(key), label, bytes(32))
+    asked = UnstoredInvoice(stored.payment_hash, terms._replace(lock=replace(terms.lock, lock=lock)).packed())
+    assert cluster.be_paid(*cluster.ask_news(SignInvoices((asked,))).invoices) == [FAILED]
+    assert hash_of(*cluster.be_paid(stored)) == stored.payment_hash
+
+
+def test_a_bill_with_a_public_invoices_hash_closes_no_channel(purse):
+    cluster, [invoice], network = purse.cluster, sign(purse.cluster), purse.cluster.peer.network
+    terms = InvoiceTerms(5_000_000, invoice.payment_hash, bytes(32), cluster.now_s, 600, "", ())
+    bill = write_invoice(network.first, network.chain, terms)
+    network.invoices[invoice.payment_hash], network.is_holding = (
+        (network.first.node_id, terms, bytes(32)),
+        True,
+    )
+    purse.queue({"bill": bill})
+    purse.serve(lambda _: cluster.channel.ours[-1].balances.htlcs)
+    [htlc_id] = cluster.peer.pay(invoice.text, cluster.blocks.tip + 147)
+    cluster.wait(lambda: htlc_id in cluster.peer.results)
+    cluster.peer.release(fail=True)
+    serve(purse, 25_000)
+    assert hash_of(cluster.peer.results[htlc_id]) == invoice.payment_hash
+    assert not cluster.channel.must_close and not unexplained_msat(purse)
+
+
+def test_a_host_that_inflates_a_receipt_changes_neither_its_amount_nor_the_sum(purse):
+    def inflated(news):
+        return replace(news, invoices=tuple(replace(it, received_msat=99 * MSAT) for it in news.invoices))
+
+    [sold], purse.cluster.lie = sell(purse.cluster), inflated
+    serve(purse)
+    shown = purse("invoice", "status", sold)
+    assert (shown["amount_msat"], shown["received_msat"], unexplained_msat(purse)) == (MSAT, 2 * MSAT, -MSAT)
 
 
 def test_an_expired_invoice_is_failed(cluster, monkeypatch):

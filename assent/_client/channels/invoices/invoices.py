@@ -205,7 +205,7 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
         stored = matches[0] if len(matches) == 1 else None
     if stored is None:
         raise UsageError(
-            f"this client has made no invoice with the key, text or payment hash '{shown(name, 64)}'; "
+            f"this client has stored no invoice with the key, text or payment hash '{shown(name, 64)}'; "
             "see `assent invoice list`",
             code="unknown-invoice",
         )

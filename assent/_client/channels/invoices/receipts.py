@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 
 from assent._client.channels.invoices.receiving import paid_record
 from assent._client.channels.invoices.unstored import mac_key, mac_of
@@ -12,66 +13,82 @@ from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.reporting import Reporter
 from cluster.devices.host_call import HostCall
-from cluster.features.channels.protocol.payments import MAX_BATCH, AskReceipts, InvoiceNews, News
+from cluster.features.channels.protocol.payments import AskReceipts, InvoiceNews, News
 from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.tails import INVOICE_ROUTE, TAIL_REVISION
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import InvoiceRecord
+from lightning.values import decode
 
 __all__ = ["ReceiptWatch"]
 
 
 class ReceiptWatch:
-    """Takes the receipts that the host sends unasked, and follows its list for those that were missed."""
+    """Takes the receipts that the host sends unasked, and follows each host's list for those that were missed."""
 
     def __init__(self, ledger: Ledger, line: NewsLine, keys: ConnectionKeys) -> None:
         self._ledger, self._line, self._key = ledger, line, mac_key(keys, ledger.wallet_id)
-        self._call: HostCall | None = None
+        self._calls: dict[bytes, HostCall] = {}
 
-    def ask(self, end: bytes | None = None) -> None:
-        """Ask for the next page without waiting, unless all is booked up to the `end` that a status has shown."""
-        if self._call is not None:
-            self._call.end()
-        self._call = None if (cursor := self._cursor()) == end else self._line.send(AskReceipts(cursor))
+    def ask(self, end: bytes) -> None:
+        """Ask former hosts for their next pages without waiting, and the host unless all is booked up to its `end`."""
+        for host in self._line.former_hosts():
+            self._ask(host)
+        if end and end != self._cursor(self._line.host.identity):
+            self._ask(self._line.host.identity)
 
     def catch_up(self, end: bytes, timeout_s: float) -> None:
-        """Book the list up to `end`, or as much as arrives in time."""
+        """Book the lists, or as much as arrives in time."""
         end_s = time.monotonic() + timeout_s
         self.ask(end)
-        while self._call is not None and self._call.awaited and (left_s := end_s - time.monotonic()) > 0:
-            self._line.wait(left_s)
-            self.step(self._line.take())
+        while self._calls and (left_s := end_s - time.monotonic()) > 0:
+            self._line.connection.wait(lambda: any(call.replies for call in self._calls.values()), left_s)
+            self.step(())
 
     def step(self, arrived: Sequence[News]) -> bool:
-        """Store and report the new receipts in the news, and only then the cursor. Return True if there was one."""
-        said = [item for news in arrived for item in news.invoices if item.metadata]
-        if not said and not any(news.cursors for news in arrived):
+        """Store and report the new receipts, and only then the cursors. Return True if there was one."""
+        pages = {}
+        for host in [host for host, call in self._calls.items() if call.replies]:
+            with suppress(ValueError):
+                pages[host] = decode(self._calls.pop(host).replies[host], News)
+        is_new = self._book(
+            [it for news in (*arrived, *pages.values()) for it in news.invoices if it.metadata]
+        )
+        for host, page in pages.items():
+            if page.cursors and (cursor := page.cursors[0]) != self._cursor(host):
+                with self._ledger.book.writing() as db:
+                    db.execute("REPLACE INTO receipt_list VALUES (?, ?)", (host, cursor))
+                if cursor != page.cursors[1]:
+                    self._ask(host)
+        return is_new
+
+    def _ask(self, host: bytes) -> None:
+        if host in self._calls:
+            self._calls[host].end()
+        self._calls[host] = self._line.send(AskReceipts(self._cursor(host)), host)
+
+    def _cursor(self, host: bytes) -> bytes:
+        rows = self._ledger.book.rows("SELECT cursor FROM receipt_list WHERE host = ?", host)
+        return b"".join(cursor for (cursor,) in rows)
+
+    def _book(self, said: Sequence[InvoiceNews]) -> bool:
+        if not said:
             return False
         with self._ledger.locked():
-            new = {item.payment_hash: records for item in said if (records := self._records(item))}
-            if new:
+            if new := {item.payment_hash: records for item in said if (records := self._records(item))}:
                 self._ledger.append([record for records in new.values() for record in records])
                 Reporter(self._ledger).report_channels()
-            for news in arrived:
-                if news.cursors and news.cursors[0] == self._cursor():
-                    with self._ledger.book.writing() as db:
-                        db.execute("REPLACE INTO receipt_cursor VALUES (1, ?)", news.cursors[1:])
-                    if len(news.invoices) == MAX_BATCH:
-                        self.ask()
         return bool(new)
-
-    def _cursor(self) -> bytes:
-        return b"".join(cursor for (cursor,) in self._ledger.book.rows("SELECT cursor FROM receipt_cursor"))
 
     def _records(self, item: InvoiceNews) -> list[Body]:
         terms = read_metadata(item.payment_hash, item.metadata)
         if terms is None or not hmac.compare_digest(terms.mac, mac_of(self._key, terms)):
             return []
-        paid = paid_record(item, terms.lock.msat, self._ledger.now_ms())
+        route, end_ms = terms.route.decode(errors="ignore"), 1000 * terms.expires_s
+        paid = paid_record(item, terms.lock.msat, min(self._ledger.now_ms(), end_ms))
         if paid is None or self._ledger.index.invoices.with_hash(item.payment_hash):
             return []
-        route, end_ms = terms.route.decode(errors="ignore"), 1000 * terms.expires_s
         invoice = InvoiceRecord(
             end_ms - 1000 * LIFE_S, item.payment_hash, "", "", terms.lock.msat, route, end_ms
         )

@@ -6,6 +6,7 @@ from cluster.features.channels.host.bookings import BOOKED, invoice_key, payment
 from cluster.features.channels.host.host import Host
 from cluster.features.channels.host.invoices import INVOICES, Issued
 from cluster.features.channels.host.paying import ledger
+from cluster.features.channels.host.receipts import RECEIPTS
 from cluster.features.channels.host.records import Reached, StatePiece, Stored
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.orders import MAX_ORDERS
@@ -42,6 +43,14 @@ class HostHistory:
                 return self._may_delete_invoices(wallet, entry)
             case ChannelItemRecord() if entry.shelf == BOOKED:
                 return not any(map(wallet.money.bookings.client_of, entry.keys))
+            case ChannelItemRecord() if entry.shelf == RECEIPTS:
+                invoices, items = (
+                    wallet.money.invoices,
+                    wallet.parts.shelves[RECEIPTS].payloads_in(entry).items(),
+                )
+                return not any(
+                    invoices.receipts.needs(key, decode(it, bytes), invoices.find) for key, it in items
+                )
             case ChannelItemRecord():
                 return entry.is_open or not entry.payload
             case _:

@@ -71,22 +71,21 @@ class Money:
 
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
-        wallet, cursors = self._wallet, None
+        wallet = self._wallet
         if isinstance(asks, ConfirmBooked):
             self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
             send_news(wallet, message, blank_news(wallet))
             return None
+        if isinstance(asks, AskReceipts):
+            return self._send_receipts(asks.after, message)
         if isinstance(asks, AskQuote):
             check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | AskReceipts | CancelInvoices):
+        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | CancelInvoices):
             ask_upgrade(wallet)
         if isinstance(asks, AskQuote | AskNeeds | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self.invoices.news(payment_hash) for payment_hash in asks.hashes]
-        elif isinstance(asks, AskReceipts):
-            hashes, end = self.invoices.receipts.page(message.header.sender, asks.after)
-            news, cursors = list(map(self.invoices.news, hashes)), (asks.after, end)
         elif isinstance(asks, CancelInvoices):
             news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
@@ -99,7 +98,7 @@ class Money:
             self._held.append((message, tuple(self.invoices.add(asks.invoices, message.header.sender))))
             wallet.rounds.call_roll()
             return self._send_held()
-        send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news), cursors=cursors))
+        send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
         return None
 
     def take_report(self, member: int, report: Report) -> None:
@@ -128,6 +127,12 @@ class Money:
         self._wallet.preimages.store()
         self.invoices.tell_clients()
         self._send_held()
+
+    def _send_receipts(self, after: bytes, message: Message) -> None:
+        receipts, client = self.invoices.receipts, message.header.sender
+        hashes, cursor = receipts.page(client, after)
+        news = replace(blank_news(self._wallet), invoices=tuple(map(self.invoices.news, hashes)))
+        send_news(self._wallet, message, replace(news, cursors=(cursor, receipts.end(client))))
 
     def _send_held(self) -> None:
         wallet = self._wallet

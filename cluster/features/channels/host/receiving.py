@@ -41,8 +41,8 @@ _LACK_OF_ROOM = Tag.DUST, Tag.HTLC_COUNT
 _Key = tuple[bytes, int]
 """A channel's id and an HTLC's id."""
 
-_Payment = tuple[bytes, bytes, int]
-"""The hash, secret and total that the parts of one payment share."""
+_Payment = tuple[bytes, bytes, int, bytes]
+"""The hash, secret, total and metadata that the parts of one payment share."""
 
 
 class Failure(NamedTuple):
@@ -60,7 +60,7 @@ class _Part(NamedTuple):
 
 
 def _payment_of(part: _Part) -> _Payment:
-    return part.htlc.payment_hash, part.arrived.payment_secret, part.arrived.total_msat
+    return part.htlc.payment_hash, part.arrived.payment_secret, part.arrived.total_msat, part.arrived.metadata
 
 
 def _payments(found: Iterable[_Part | Failure]) -> list[list[_Part]]:
@@ -230,12 +230,11 @@ class Receiver:
 
     def _payable(self, state: State, part: _Part) -> InvoiceLock | None:
         """Return the lock of the invoice that a part pays, unless that is unknown, not open or for another sum."""
-        issued, arrived = self._invoices.find(part.htlc.payment_hash), part.arrived
-        # A restored host may have stored an unstored invoice, and have missed its payment.
-        if issued is None or (issued.metadata and not issued.preimage and not issued.is_cancelled):
-            issued = self._described(part)
+        stored, arrived = self._invoices.find(part.htlc.payment_hash), part.arrived
+        issued = stored or self._described(part)
         if (
             issued is None
+            or (stored and stored.metadata)  # accepted before, and this host may have missed the preimage
             or issued.preimage
             or issued.is_cancelled
             or state.accepted_for(part.htlc.payment_hash)

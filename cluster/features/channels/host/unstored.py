@@ -77,7 +77,10 @@ class Unstored:
 
     def _paths(self, msat: int) -> invoices.Hints:
         check_receivable(self._wallet, msat)
-        if msat > (most := sum(map(queries.receivable_msat, self._wallet.records.state.channels))):
+        staying = (
+            each.logged for each in self._wallet.channels.values() if each.logged and not each.is_ending
+        )
+        if msat > (most := sum(map(queries.receivable_msat, staying))):
             reason = f"the channels can receive {most:,} msat, and not {msat:,}; get more inbound capacity"
             raise Refusal(PayTrouble.NO_CAPACITY, reason)
         return self._hints.paths(self._hints.choose(msat))

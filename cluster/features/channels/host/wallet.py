@@ -45,7 +45,7 @@ from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.payments import FetchInvoice, PaymentAsks
+from cluster.features.channels.protocol.payments import AskReceipts, FetchInvoice, PaymentAsks
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import (
     BookPiece,
@@ -220,7 +220,8 @@ class HostedWallet:
         """Carry out a client's request about payments or invoices, and answer it."""
         self.visits.follow()
         try:
-            requests.check_host(self.parts)
+            if not isinstance(asks, AskReceipts):  # a former host alone knows the receipts of its time
+                requests.check_host(self.parts)
             if isinstance(asks, FetchInvoice):
                 self.fetcher.ask(asks.request, message)
             else:

@@ -22,7 +22,7 @@ MAX_SCREENED = 48
 """The most invoices in `AskNeeds`, so that the longest fit one message."""
 
 InvoiceText = Annotated[str, Meta(max_length=7_089)]
-Cursor = Annotated[bytes, Meta(max_length=32)]
+Cursor = Annotated[bytes, Meta(max_length=40)]
 
 
 class AskQuote(Value, frozen=True, tag="quote"):
@@ -96,7 +96,7 @@ class SignInvoices(Value, frozen=True, tag="sign-invoices"):
 
 
 class AskReceipts(Value, frozen=True, tag="ask-receipts"):
-    """Asks a host whose status has a `receipts_end` for the next of this client's paid unstored invoices."""
+    """Asks a present or former host of revision 9 for the next of this client's paid unstored invoices."""
 
     after: Cursor
 
@@ -252,7 +252,7 @@ class News(Value, frozen=True):
     offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
     cursors: Annotated[tuple[Cursor, Cursor] | None, SINCE_14] = None
-    """In answer to `AskReceipts`, its cursor and the one after `invoices`."""
+    """In answer to `AskReceipts`, the cursor after `invoices` and that of the list's end."""
 
 
 class PaymentRequest(Value, frozen=True):

@@ -226,7 +226,7 @@ class Status(Value, frozen=True):
     """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Annotated[Acceptance | None, SINCE_14] = None
     """A host that sends it also takes `AcceptChannels`, `CheckSpace`, `ReserveBook` and a brief `BookPiece`."""
-    receipts_end: Annotated[bytes, Meta(max_length=32), SINCE_14] = b""
+    receipts_end: Annotated[bytes, Meta(max_length=40), SINCE_14] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
