@@ -11,6 +11,7 @@ import logging
 import resource
 import socket
 import sys
+import weakref
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -124,7 +125,8 @@ class Connection(H11Protocol):
     """One connection, with deadlines and JSON errors. A request finds it in its ASGI state as `connection`."""
 
     def __init__(self, connections: Connections, accepted: socket.socket, tls: Tls | None) -> None:
-        super().__init__(connections.config, connections.state, {"connection": self})
+        # Without a cycle, a closed connection is freed at once. uvicorn keeps it until its request has ended.
+        super().__init__(connections.config, connections.state, {"connection": weakref.proxy(self)})
         self.logger, self.access_log = _SILENT, False
         self.all, self.has_token, self.is_working, self.is_closed = connections, False, False, False
         self._socket, self._is_made = accepted, False

@@ -22,7 +22,7 @@ from cluster.process.ownership import ownership_fault
 __all__ = ["run"]
 
 _GC_THRESHOLD = 2_000
-"""Only the garbage collector frees a closed HTTP connection. At a command's threshold, 50 MiB of them would pile up."""
+"""Only the garbage collector frees asyncio's closed transports, and at a command's threshold thousands would wait."""
 
 
 def run(arguments: Sequence[str]) -> int:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import socket
 import ssl
 import subprocess
 import sys
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, suppress
 from http.client import HTTPResponse, HTTPSConnection
@@ -168,6 +170,22 @@ def test_tls_serves_and_unfinished_handshakes_give_way(
     assert [event.describe() for event in api.logged] == [
         f"HTTP API listening on https://127.0.0.1:{api.port}"
     ]
+
+
+def test_a_closed_connection_is_freed_without_the_garbage_collector(api: PaperApi, connect: Connect) -> None:
+    peer = connect(api.port, b"GET / HTTP/1.1\r\nHost: api\r\n\r\n")
+    assert peer.recv(4096)
+    [served] = [
+        weakref.ref(each)
+        for each in gc.get_objects()
+        if type(each) is connections.Connection and each.client == peer.getsockname()
+    ]
+    gc.disable()
+    try:
+        peer.close()
+        eventually(lambda: served() is None, lambda: "a reference cycle keeps the connection")
+    finally:
+        gc.enable()
 
 
 def test_a_server_that_cannot_start_says_why(
