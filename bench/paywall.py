@@ -29,8 +29,11 @@ from bench.table import Cell, Table
 
 UNPAID = int(os.environ.get("ASSENT_BENCH_UNPAID", "20000"))
 
-WARM_UP, WARM_UP_S = UNPAID // 4, 45
-"""The least requests and time. They fill the caches of callers and invoices, and outlast a payment's writes."""
+WARM_UP, WARM_UP_S = UNPAID * 3 // 4, 45
+"""The least requests and time. They fill the caches of callers and invoices, and outlast a payment's writes.
+
+The rate limit's table of 4,096 callers is first copied at its full size after about 12,300 requests.
+"""
 
 DISK_BAR_BYTES, MEMORY_BAR_KIB = 16_384, 1_024
 """For 20,000 requests, these are less than a byte on disk for each, and less than a hash in a Python list."""
