@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import gc
 import json
 import os
@@ -20,6 +21,8 @@ from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
 
 __all__ = ["run"]
+
+_PR_SET_PDEATHSIG = 1
 
 _GC_THRESHOLD = 2_000
 """Only the garbage collector frees asyncio's closed transports, and at a command's threshold thousands would wait."""
@@ -60,6 +63,7 @@ def _parser() -> ArgumentParser:
     parser.add_argument(
         "--seed-fd", type=int, required=True, help="Read the client's seed from this descriptor."
     )
+    parser.add_argument("--parent", type=int, help="Stop when the parent process, which has this id, ends.")
     return parser
 
 
@@ -67,6 +71,8 @@ def _serve(options: Namespace) -> None:
     received: list[int] = []
     signal.signal(signal.SIGTERM, lambda number, frame: received.append(number))
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals, and a restart inherits that
+    if options.parent and (prctl := getattr(ctypes.CDLL(None), "prctl", None)):
+        prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)  # on Linux, the main loop can sleep for minutes
     seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
 
     def on_ready() -> None:
@@ -74,5 +80,8 @@ def _serve(options: Namespace) -> None:
         gc.set_threshold(_GC_THRESHOLD)
         print(json.dumps({"ready": True}), flush=True)
 
-    serve(EventLog(), datadir, seed, on_ready, is_stopped=lambda: bool(received))
+    def is_stopped() -> bool:
+        return bool(received) or options.parent not in {None, os.getppid()}
+
+    serve(EventLog(), datadir, seed, on_ready, is_stopped)
     os._exit(0)  # a normal exit would free libraries that threads waiting for the network still use

@@ -165,6 +165,16 @@ def test_a_busy_port_stops_only_the_api_and_only_until_it_is_free(
     assert ApiClient(port).get("/v1/wallets").error == (401, "missing-token")
 
 
+def test_the_service_ends_when_its_command_is_killed(cluster: ServedCluster) -> None:
+    cluster.stop_service()
+    words = ["service", "run", "--json", "--datadir", str(cluster.client.root), "--network", "regtest"]
+    with started(words, PASSPHRASE.encode()) as command:
+        report = command.stdout.readline()
+        command.kill()
+    assert json.loads(report)["ready"]
+    eventually(lambda: not cluster.service_pid())
+
+
 def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: ServedWallet) -> None:
     cluster = wallet.cluster
     wallet.fund(1_000_000)

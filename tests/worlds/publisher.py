@@ -70,11 +70,11 @@ class Publisher:
         self.cluster._await_ready(self.client)
 
     def kill_service(self) -> None:
-        """Kill `assent service run`, and then the service, which is its child."""
+        """Kill the service, and then its parent `assent service run`."""
         pid = process_at(self._datadir.control_socket)
         assert pid > 0
-        self.cluster.stop(self.client, kill=True)
         os.kill(pid, signal.SIGKILL)
+        self.cluster.stop(self.client, kill=True)
         self.world.until("the service has ended", lambda: not process_at(self._datadir.control_socket))
 
     def get(self, path: str, **headers: str) -> Answer:

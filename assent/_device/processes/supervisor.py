@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import time
@@ -179,7 +180,9 @@ def _start(
     """Start one process for each party. All secrets are decrypted first, so a wrong passphrase starts nothing."""
     secrets = {role: _secret(role, party, passphrase) for role, party in parties.items()}
     service = _Service(progress, client, passphrase)
-    return [_spawn(role, party, *secrets[role]) for role, party in parties.items()], service
+    # A service that outlived a killed `assent service run` would keep its ports, and prevent the next start.
+    more = ["--parent", str(os.getpid())] if "client" in parties else []
+    return [_spawn(role, party, *secrets[role], *more) for role, party in parties.items()], service
 
 
 def _start_retired(datadir: DataDir, passphrase: bytes) -> list[subprocess.Popen[bytes]]:
@@ -193,10 +196,10 @@ def _start_retired(datadir: DataDir, passphrase: bytes) -> list[subprocess.Popen
     return []
 
 
-def _spawn(role: str, party: DataDir, option: str, secret: bytes) -> subprocess.Popen[bytes]:
+def _spawn(role: str, party: DataDir, option: str, secret: bytes, *more: str) -> subprocess.Popen[bytes]:
     command = ["serve-wallets"] if role == "client" else [role, "run"]
     where = ["--datadir", str(party.root), "--network", party.network]
-    return started([*command, *where, "--json"], secret, option=option)
+    return started([*command, *where, *more, "--json"], secret, option=option)
 
 
 def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
