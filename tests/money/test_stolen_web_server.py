@@ -9,17 +9,24 @@ import pytest
 import yaml
 from losses.page import policy
 from msgspec.structs import replace
+from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, Nodes, fresh, made
-from worlds.channels import Cluster, book_file
+from worlds.channels import book_file
 from worlds.forwarding import send_terms
 
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.accepting import AcceptChannels
+from cluster.features.channels.protocol.books import CheckSpace
+from cluster.features.channels.protocol.host_requests import SetAddress
 from cluster.features.channels.protocol.payments import AddInvoices, CancelInvoices
-from cluster.features.channels.protocol.requests import BookPiece, Phase
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, BookPiece, CloseChannel, Phase, Request
+from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
 from curve import Point, SecretScalar
 from frost.locks import make_lock
 from lightning.preimages import InvoiceLock, invoice_label
+from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
 from taproot import Payment, WalletPath, build_psbt
 
@@ -32,7 +39,7 @@ class TwoClients(Nodes):
     clients = "client", "laptop"
 
 
-class Site(Cluster):
+class Site(Changing):
     """The web server's client is called `client`."""
 
     clients = TwoClients.clients
@@ -45,9 +52,9 @@ class Site(Cluster):
         return self.ask(BookPiece(book.header, 0, data)).refused
 
     @contextmanager
-    def as_owner(self):
+    def as_owner(self, seat="laptop"):
         self.stop("client")
-        owner = self.seats["laptop"].identity
+        owner = self.seats[seat].identity
         with patch.object(self.seats["client"], "identity", owner), patch.dict(self._senders, clear=True):
             yield
 
@@ -62,7 +69,7 @@ def site():
         kept = site.node(name).policies.profiles.adopt(
             Texts(text), site.wallet.wallet_id, at_ms=site.now.wall_ms, policy_ms=site.now.wall_ms
         )
-        site.write(name, note(kept))
+        site.write(name, note(kept, site.wallet.wallet_id))
     return site
 
 
@@ -100,22 +107,142 @@ def test_it_cancels_no_invoice_of_another_client(site):
     assert isinstance(site.be_paid(invoice)[0], bytes)
 
 
-def test_its_unused_books_are_deleted_once_it_has_left_the_roster(site):
-    assert [site.deal(*book) for book in enumerate(("client", "made-up", "laptop"), 1)] == [None] * 3
-    in_use, *_, owners = site.books
-    site.restart(HOST)  # as a new roster does
-    laptop = site.roster.client(site.seats["laptop"].identity.public)
-    site.hosted().parts.context.roster = replace(site.roster, clients=(laptop,))
-    site.wait(lambda: list(site.books) == [in_use, owners])
+def test_an_invoice_stays_with_a_client_that_takes_new_keys(site):
+    with site.as_owner():
+        cancel = CancelInvoices((site.invoice(5_000_000).payment_hash,))
+    site.approve(site.edits(site.newcomer("new", "client", name="laptop", replaces="laptop")))
+    site.wait(lambda: site.hosted().parts.log.is_working)
+    assert site.ask_news(cancel).invoices[0].refused
+    with site.as_owner("new"):
+        site.ask_news(cancel)
+    assert site.hosted().money.invoices.find(cancel.hashes[0]).is_cancelled
 
 
-def test_it_can_force_a_close_by_a_lock_that_does_not_open_but_gains_nothing(site):
-    key, payment_hash, msat, before = site.group.key, fresh(), 5_000_000, site.balance_sats()
+def test_a_book_whose_dealer_has_yet_to_join_is_kept(site):
+    assert site.deal(1, "newcomer") is None
+    site.restart(HOST)
+    site.wait(lambda: site.hosted().parts.log.is_working)
+    assert site.deal(2, "laptop") is None and len(site.books) == 3
+
+
+@pytest.mark.parametrize("lacking", ["places", "disk"])
+def test_its_books_give_way_only_to_those_of_a_dealer(site, monkeypatch, lacking):
+    def check_space(group, bits, count):
+        if len(site.books) + count > 4:
+            raise Refusal("book", "the disk is full")
+
+    site.wait(lambda: site.hosted().parts.members.dealers() == (site.key("laptop"),))
+    assert [site.deal(*book) for book in enumerate(("made-up", "client", "laptop"), 1)] == [None] * 3
+    in_use, older, _, owners = site.books
+    if lacking == "places":
+        monkeypatch.setattr("cluster.features.channels.host.book_space.MAX_BOOKS", 3)
+        assert site.deal(4, "client") and [book.id for book in site.status().books] == [owners]
+    else:
+        site.books.check_space = check_space
+        assert site.ask(CheckSpace(16, 1)).refused and len(site.books) == 4
+    assert site.deal(5, "laptop") is None and list(site.books)[:-1] == [in_use, older, owners]
+    with site.as_owner():
+        assert bool(site.ask(CheckSpace(16, 2)).refused) == (lacking == "disk")
+    assert {in_use, owners} < site.books.keys()
+
+
+@pytest.mark.parametrize("force", [False, True])
+def test_its_refused_close_leaves_the_owners_waiting_and_only_it_is_told(site, force):
+    site.is_peer_up = False
+    site.restart(HOST)
+    with site.as_owner():
+        site.close()
+        site.wait_for(Phase.CLOSING)
+    site.close(force=force)
+    site.wait_for(lambda shown: shown.trouble and shown.trouble.tag == tags.CLIENT)
+    with site.as_owner():
+        assert site.shown().phase is Phase.CLOSING and tags.CLIENT not in str(site.shown().trouble)
+    site.is_peer_up = True
+    site.wait(lambda: site.blocks.mempool)
+
+
+@pytest.mark.parametrize("force", [False, True])
+def test_its_closes_before_and_after_the_owners_block_nothing(site, force):
+    for name in site.node_names:
+        site.stop(name)
+    site.close(force=True)
+    with site.as_owner():
+        assert site.close(force=force).refused is None
+    site.close(force=force)
+    for name in (HOST, *site.node_names):
+        site.restart(name)
+    for turn in range(200):
+        site.close(force=bool(turn % 2))
+        if site.run(lambda: site.blocks.mempool, ms=250):
+            break
+    assert site.blocks.mempool and site.shown().phase is (Phase.FORCE_CLOSING if force else Phase.CLOSING)
+
+
+def test_a_padded_request_to_close_is_not_stored(site):
+    field = encode(Request(CloseChannel(site.channel_id, True)))[1:]
+    with patch("worlds.channels.encode", return_value=b"\xde\x00\x20" + field * 32):
+        assert "1,024 bytes" in site.close(force=True).refused.reason
+
+
+def test_a_second_client_that_may_close_raises_the_fee_of_a_waiting_close():
+    site = Site().accept()
+    site.is_peer_up = False
+    site.restart(HOST)
+    site.close(fee_sats=400)
+    site.wait_for(Phase.CLOSING)
+    with site.as_owner():
+        site.close(fee_sats=600)
+    site.run(ms=1_000)
+    site.is_peer_up = True
+    assert site.wait_for(lambda shown: shown.close.paid_sats).close.paid_sats == 600
+
+
+def test_the_owners_remove_it_while_its_false_lock_is_pending_and_undo_its_settings(site):
+    def set_address(address):
+        site._ask(Kind.CHANNEL_REQUEST, Request(SetAddress(site.channel_id, address)), None, HOST)
+
+    def listen(address):
+        request_id = fresh()
+        while refused := site.ask(AcceptChannels(address, address), request_id).refused:
+            assert refused.tag == TRIAL_RUNS
+            host = host_of(site.seats[HOST].machine)
+            host.note_listening(host.listen_at(), "")
+            site.run(ms=250)
+
+    def settings():
+        return site.shown().address, host_of(site.seats[HOST].machine).listen_at()
+
+    before = site.balance_sats()
+    pay_with_false_lock(site)
+    set_address("127.0.0.1:1")
+    listen("127.0.0.1:2")
+    assert settings() == ("127.0.0.1:1", "127.0.0.1:2")
+    site.close(force=True)
+    site.approve(site.edits(removed=("client",)))
+    with site.as_owner():
+        set_address("127.0.0.1:3")
+        listen("127.0.0.1:4")
+    with pytest.raises(AssertionError, match="no answer"):
+        set_address("127.0.0.1:1")
+    with site.as_owner():
+        assert settings() == ("127.0.0.1:3", "127.0.0.1:4")
+        site.close(force=True)
+        site.finish()
+    assert 299_000 < site.balance_sats() - before < 300_000
+
+
+def pay_with_false_lock(site):
+    key, payment_hash, msat = site.group.key, fresh(), 5_000_000
     label = invoice_label(key, payment_hash, msat)
     lock = make_lock(SecretScalar.from_bytes(fresh()), Point.from_bytes(key), label, fresh())
     new = replace(site.new_invoice(msat), lock=InvoiceLock(payment_hash, msat, lock))
     site.peer.pay(site.ask_news(AddInvoices((new,))).invoices[0].invoice, site.blocks.tip + 147)
     site.wait(lambda: site.hosted().parts.opener.trouble)
+
+
+def test_it_can_force_a_close_by_a_lock_that_does_not_open_but_gains_nothing(site):
+    before = site.balance_sats()
+    pay_with_false_lock(site)
     site.mine(147 - 36)
     site.wait_for(Phase.FORCE_CLOSING)
     site.finish()

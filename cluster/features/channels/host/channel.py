@@ -7,7 +7,15 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.features.channels.host import close_status, closing, exits, opening, sending, updates
+from cluster.features.channels.host import (
+    close_status,
+    closing,
+    exits,
+    opening,
+    rival_closes,
+    sending,
+    updates,
+)
 from cluster.features.channels.host.failures import FailureGate
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.htlc_facts import htlc_facts
@@ -43,7 +51,8 @@ class ChannelWorkers:
         self.exit = Worker(partial(exits.exit_due, hosted))
         self.publish = Worker(partial(exits.publish_due, hosted))
         self.rollback = RollbackWatch(hosted)
-        self.all = self.main, self.exit, self.publish, self.rollback.worker
+        rivals = Worker(partial(closing.rivals_due, hosted))
+        self.all = self.main, self.exit, self.publish, rivals, self.rollback.worker
 
     def keep_note(self) -> None:
         """Store what has changed by itself: the members' view, the expiry of requests, and the channel's end."""
@@ -56,19 +65,25 @@ class ChannelWorkers:
                 was_funded = view is not None and view.ending is not None and not view.is_wrong_coin
                 ended = Phase.CLOSED if was_funded else Phase.FAILED
                 hosted.amend(
-                    ended=ended, exit_nonces=(), closing=None, forcing=None, mutual_tx=b"", exit_tx=b""
+                    ended=ended,
+                    exit_nonces=(),
+                    closing=None,
+                    forcing=None,
+                    rivals=(),
+                    mutual_tx=b"",
+                    exit_tx=b"",
                 )
             return
         funding = None if channel.terms is None else (channel.terms.txid, channel.terms.vout)
         hosted.amend(view=wallet.members.view(hosted.id) or note.view, funding=funding, ended=None)
         close_status.note_signed(hosted)
-        for name, request in (("closing", note.closing), ("forcing", note.forcing)):
-            if request is not None and wallet.context.turn.now.wall_ms > request.until_ms:
+        for request in note.closes:
+            if wallet.context.turn.now.wall_ms > request.until_ms:
                 expired = Refusal(
                     Trouble.EXPIRED,
                     "the request to close expired unanswered; run `assent channel close` again",
                 )
-                hosted.amend(trouble=shown(expired), **{name: None})
+                rival_closes.drop(hosted, request, expired)
 
     def _choose(self) -> Action | None:
         hosted = self.hosted

@@ -45,14 +45,15 @@ def note_signed(hosted: Hosted) -> None:
 def progress_of(hosted: Hosted) -> CloseProgress | None:
     """Return how far a close has come, or None if none is requested or unconfirmed."""
     note, f = hosted.note, hosted.wallet.group.f
+    is_requested = note.closing is not None or any(not each.is_forced for each in note.rivals)
     if not _signed(hosted):
-        return None if note.closing is None else CloseProgress(is_requested=True)
+        return CloseProgress(is_requested=True) if is_requested else None
     relays, reports = _relays(hosted), hosted.wallet.members.reports().values()
     relayed_sats, is_refused = _relayed_sats(relays, f), bool(_refusal(relays, f))
     expected = sum(report.relays is not None for report in reports)
     are_more_due = expected > max(f, len(relays)) or len(reports) <= f
     is_unchecked = relayed_sats is None and not is_refused and are_more_due
-    return CloseProgress(note.closing is not None, note.paid_sats, is_unchecked, relayed_sats, is_refused)
+    return CloseProgress(is_requested, note.paid_sats, is_unchecked, relayed_sats, is_refused)
 
 
 def chain_trouble(hosted: Hosted) -> Refusal | None:

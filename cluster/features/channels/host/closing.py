@@ -6,13 +6,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host import signing
+from cluster.features.channels.host import rival_closes, signing
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Action, Job
 from cluster.features.channels.host.peers import SignerNonces, Talk
 from cluster.features.channels.host.records import Closing
 from cluster.features.channels.host.rounds import ROUND_MS
-from cluster.features.channels.host.troubles import Trouble, Violation, shown
+from cluster.features.channels.host.troubles import Trouble, Violation
 from cluster.features.channels.protocol.closes import is_left_to_peer
 from cluster.features.channels.protocol.orders import AskClose, Done
 from cluster.features.channels.protocol.signing_orders import Place, SignClose
@@ -48,6 +48,13 @@ def approval_due(hosted: Hosted) -> Action | None:
     """Return the action that shows members a client's request, before `shutdown` ends the channel's use."""
     closing = hosted.note.closing
     return None if closing is None or closing.is_approved else partial(_approve, hosted, closing)
+
+
+def rivals_due(hosted: Hosted) -> Action | None:
+    """Return the action that shows members the requests that would replace another client's."""
+    rivals = [each for each in hosted.note.rivals if not each.is_forced]
+    is_due = rivals and hosted.wallet.log.is_working and hosted.needs_peer
+    return partial(rival_closes.try_each, hosted, rivals, _approve) if is_due else None
 
 
 def note_added(hosted: Hosted, talk: Talk) -> None:
@@ -231,12 +238,17 @@ def _their_sats(hosted: Hosted) -> int:
 def _approve(hosted: Hosted, closing: Closing) -> Job[None]:
     rounds, group = hosted.wallet.rounds, hosted.wallet.group
     answers = yield from rounds.ask(AskClose(hosted.id, closing.request), Done, need=group.t)
-    if hosted.note.closing != closing:
+    if closing not in (note := hosted.note).closes:
         return
     if len(answers.good) >= group.t:
-        hosted.amend(closing=replace(closing, is_approved=True))
+        is_needless = closing in note.rivals and note.mutual_tx and closing.fee_sats <= note.paid_sats
+        hosted.close.unanswered = 0
+        hosted.amend(
+            closing=note.closing if is_needless else replace(closing, is_approved=True),
+            rivals=tuple(each for each in note.rivals if each != closing),
+        )
     elif rounds.is_refused(answers, group.t):
-        hosted.amend(closing=None, trouble=shown(rounds.failure(answers, group.t)))
+        rival_closes.drop(hosted, closing, rounds.failure(answers, group.t))
     else:
         raise rounds.failure(answers, group.t)
 

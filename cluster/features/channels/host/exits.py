@@ -7,10 +7,12 @@ from __future__ import annotations
 
 from functools import partial
 
+from cluster.features.channels.host import rival_closes
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Action, Job
+from cluster.features.channels.host.records import Closing
 from cluster.features.channels.host.rounds import Answers
-from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.exits import complete_exit, latest_take
 from cluster.features.channels.protocol.orders import AskExit, Done, ExitOpening, Publish
 from lightning.log.state import Stage
@@ -30,7 +32,10 @@ def exit_due(hosted: Hosted) -> Action | None:
     height, reports = hosted.wallet.records.state.height, hosted.wallet.members.reports().values()
     # A member that is behind may see an HTLC as overdue that was settled while it slept. It is caught up first.
     is_awaited = any(hosted.id in report.exiting and report.height >= height for report in reports)
-    return partial(_exit, hosted) if (note.forcing or is_awaited) and not _awaits_peer(hosted) else None
+    asked = [each for each in note.closes if each.is_forced or each is note.forcing]
+    if not (asked or is_awaited) or _awaits_peer(hosted):
+        return None
+    return partial(rival_closes.try_each, hosted, asked, _exit) if asked else partial(_exit, hosted, None)
 
 
 def _awaits_peer(hosted: Hosted) -> bool:
@@ -66,35 +71,36 @@ def _publish(hosted: Hosted, tx: bytes, members: list[int]) -> Job[None]:
         raise rounds.failure(answers, len(members))
 
 
-def _exit(hosted: Hosted) -> Job[None]:
-    wallet, forcing = hosted.wallet, hosted.note.forcing
-    t = wallet.group.t
-    answers = yield from _ask(hosted, latest_take(hosted.id, [wallet.records.pending]))
+def _exit(hosted: Hosted, forcing: Closing | None) -> Job[None]:
+    wallet, t = hosted.wallet, hosted.wallet.group.t
+    answers = yield from _ask(hosted, forcing, latest_take(hosted.id, [wallet.records.pending]))
     has_sleeper = any(refused.tag == STATE_OLD for refused in answers.refused.values())
     if not hosted.note.exit_tx and (has_sleeper or len(answers.good) >= (1 if forcing else t)):
         # Members who differ over the last entry open different locks, until all are shown the later one.
         logs = yield from wallet.log.gather()
-        answers = yield from _ask(hosted, latest_take(hosted.id, wallet.log.held_entries(logs.values())))
+        answers = yield from _ask(
+            hosted, forcing, latest_take(hosted.id, wallet.log.held_entries(logs.values()))
+        )
     if hosted.note.exit_tx:
         return
     if len(answers.good) >= t:
         raise Refusal(
             Trouble.MEMBER_FAULT, "a member's opening of the exit lock is wrong; wake another member"
         )
-    if forcing is not None and forcing == hosted.note.forcing and wallet.rounds.is_refused(answers, t):
-        hosted.amend(forcing=None, trouble=shown(wallet.rounds.failure(answers, t)))
-    raise wallet.rounds.failure(answers, t)
+    if forcing is None or not wallet.rounds.is_refused(answers, t):
+        raise wallet.rounds.failure(answers, t)
+    rival_closes.drop(hosted, forcing, wallet.rounds.failure(answers, t))
 
 
-def _ask(hosted: Hosted, entry: Entry | None) -> Job[Answers[ExitOpening]]:
+def _ask(hosted: Hosted, forcing: Closing | None, entry: Entry | None) -> Job[Answers[ExitOpening]]:
     """Ask all members for openings, and store the signed commitment as soon as t of them complete one."""
-    forcing, tried = hosted.note.forcing, set[int]()
+    tried = set[int]()
 
     def is_enough(answers: Answers[ExitOpening]) -> bool:
         channel = None if len(answers.good) in tried else hosted.logged
         tx = complete_exit(hosted.wallet.group, channel, answers.good) if channel else None
         if tx is not None and not hosted.is_revoked(tx):
-            hosted.amend(exit_tx=tx, forcing=None, closing=None, trouble=None)
+            hosted.amend(exit_tx=tx, forcing=None, closing=None, rivals=(), trouble=None)
         tried.add(len(answers.good))
         return bool(hosted.note.exit_tx)
 

@@ -22,6 +22,7 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.ability import Condition, condition_of
 from cluster.features.channels.protocol.books import ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
+from cluster.features.channels.protocol.orders import Refused
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.tx import Tx
@@ -116,6 +117,8 @@ class CloseAttempts:
     """When both sides had first sent `shutdown`, and we had no offer to make."""
     signed: tuple[bytes, int] = b"", 0
     """The newest signed close, and the tip at which it was first seen."""
+    refusals: dict[bytes, tuple[Refused, int]] = field(default_factory=dict)
+    """By client, why its request was dropped beside another close, and until when it is told so."""
 
 
 @dataclass(slots=True)

@@ -153,11 +153,9 @@ class Invoices:
         issued, records = self.find(payment_hash), self._wallet.records
         if issued is not None and issued.preimage:
             return issued
-        if (
-            issued is not None
-            and issued.client != client
-            and self._wallet.context.roster.client(issued.client)
-        ):
+        roster = self._wallet.context.roster  # a client that takes new keys keeps its name
+        others = {entry.name for entry in roster.clients if entry.identity != client}
+        if issued is not None and roster.name_of(issued.client) in others:
             raise Refusal(Trouble.BAD_REQUEST, "another client has made this invoice; cancel it there")
         # An entry in flight is never replaced, so its `accept` is as final as a certified one.
         steps = () if records.pending is None else records.pending.steps

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
 from cluster.protocol.records.channels import ChannelHostRecord
@@ -62,6 +63,13 @@ class Closing(Value, frozen=True):
     until_ms: int
     fee_sats: int = 0
     is_approved: bool = False
+    is_forced: bool = False
+    """Set only in `Note.rivals`."""
+
+    @property
+    def client(self) -> bytes:
+        """The identity key of the client."""
+        return header_of(self.request.letter).sender
 
 
 class Note(Value, frozen=True, tag="note"):
@@ -100,6 +108,13 @@ class Note(Value, frozen=True, tag="note"):
     """The height of the funding when the peer took it as confirmed."""
     alias: bytes = b""
     """The id by which the peer forwards to us, if its `channel_ready` named one."""
+    rivals: tuple[Closing, ...] = ()
+    """The requests to close that came while another client's waited. They change nothing until members agree."""
+
+    @property
+    def closes(self) -> tuple[Closing, ...]:
+        """All requests to close that wait."""
+        return (*filter(None, (self.closing, self.forcing)), *self.rivals)
 
 
 class PeerAhead(Value, frozen=True):

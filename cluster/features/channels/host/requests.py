@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 
-from cluster.features.channels.host import opening, proposals
+from cluster.features.channels.host import book_space, opening, proposals, rival_closes
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.ports import Books
 from cluster.features.channels.host.records import Closing, Note, Opening, store
@@ -15,7 +16,6 @@ from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import (
-    MAX_BOOKS,
     BookPiece,
     CloseChannel,
     FundChannel,
@@ -34,6 +34,7 @@ from lightning.values import Refusal
 
 _ADDRESS = re.compile(r"([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5})")
 _REMEMBERED_REQUESTS = 16
+_MAX_CLOSE_BYTES = 1_024
 
 
 def check_host(wallet: WalletParts) -> None:
@@ -47,7 +48,7 @@ def check_host(wallet: WalletParts) -> None:
         raise Refusal(NOT_READY, "the host is starting; try again shortly")
 
 
-def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook) -> int:
+def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook, client: bytes = b"") -> int:
     """Carry out a request about books. For a piece, return the offset of the next."""
     check_host(wallet)
     books = wallet.context.books
@@ -55,7 +56,9 @@ def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook
     if isinstance(asked, BookPiece):
         return _add_piece(wallet, books, asked)
     if isinstance(asked, CheckSpace):
-        books.check_space(wallet.group, asked.bits, asked.count)
+        check = partial(books.check_space, wallet.group, asked.bits, asked.count)
+        book_space.make_space(wallet, client, check)
+        check()
     else:
         _reserve(wallet, asked)
     return 0
@@ -81,19 +84,24 @@ def _reserve(wallet: WalletParts, asked: ReserveBook) -> None:
 
 def _add_piece(wallet: WalletParts, books: Books, piece: BookPiece) -> int:
     if not piece.is_inner:  # an inner piece only continues an upload with the same header
-        _check_wanted(wallet, piece)
+        _admit(wallet, books, piece)
     return books.add_piece(wallet.group, piece.header, piece.offset, piece.data)
 
 
-def _check_wanted(wallet: WalletParts, piece: BookPiece) -> None:
+def _admit(wallet: WalletParts, books: Books, piece: BookPiece) -> None:
     group, state = wallet.group, wallet.records.state
     check_header(piece.header, group.network, group.key)
     is_in_use = any(channel.proposal.book == piece.header for channel in state.channels)
     if piece.header.id in state.used_ids and not is_in_use:
         raise Refusal(Tag.ONCE, "this book has served a channel; deal a new one")
-    unused = wallet.unused_books()
-    if len(unused) >= MAX_BOOKS and piece.header not in unused and not is_in_use:
-        raise Refusal(Trouble.TOO_MANY, f"the host has {MAX_BOOKS} unused books, which is the limit")
+    if is_in_use or piece.header in wallet.unused_books():
+        return
+    book_space.make_space(wallet, piece.header.dealer, partial(book_space.check_place, wallet))
+    book_space.check_place(wallet)
+    if piece.data and not piece.offset:
+        book_space.make_space(
+            wallet, piece.header.dealer, partial(books.check_space, group, piece.header.bits, 1)
+        )
 
 
 def check_may_open(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None:
@@ -163,16 +171,21 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
         return
     if hosted.logged is None or not hosted.logged.ours:
         raise _wrong_phase(hosted, "holds no coins to close")
+    if (
+        len(message.signed.letter) > _MAX_CLOSE_BYTES
+    ):  # it is stored, and sent on, with those of other clients
+        raise Refusal(Trouble.BAD_REQUEST, f"the request is longer than {_MAX_CLOSE_BYTES:,} bytes")
     check_current(hosted)
     request = Closing(message.signed, header.expires_at_ms, asked.fee_sats)
     requests = (*note.close_requests, header.request_id)[-_REMEMBERED_REQUESTS:]
-    if asked.force:
-        hosted.amend(forcing=request, close_requests=requests, trouble=None)
-        return
-    _check_mutual(hosted, asked.fee_sats)
-    if not note.mutual_tx or asked.fee_sats > note.paid_sats:
-        hosted.close.unanswered = 0
-        hosted.amend(closing=request, close_requests=requests, trouble=None)
+    if not asked.force:
+        _check_mutual(hosted, asked.fee_sats, header.sender)
+    hosted.close.refusals.pop(header.sender, None)
+    if asked.force or not note.mutual_tx or asked.fee_sats > note.paid_sats:
+        changes = rival_closes.stored_with(note, request, force=asked.force)
+        if "closing" in changes:
+            hosted.close.unanswered = 0
+        hosted.amend(close_requests=requests, trouble=None, **changes)
 
 
 def _check_peer(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None:
@@ -192,10 +205,11 @@ def check_address(text: str) -> None:
         raise Refusal(Trouble.BAD_REQUEST, "the peer's address must have the form HOST:PORT")
 
 
-def _check_mutual(hosted: Hosted, fee_sats: int) -> None:
+def _check_mutual(hosted: Hosted, fee_sats: int, client: bytes) -> None:
     check_host(hosted.wallet)
-    channel = hosted.channel
-    if channel.stage is not Stage.FUNDED or hosted.is_exiting:
+    channel, forcing = hosted.channel, hosted.note.forcing
+    may_be_refused = forcing is not None and forcing.client != client
+    if channel.stage is not Stage.FUNDED or (hosted.is_exiting and not may_be_refused):
         raise _wrong_phase(hosted, f"cannot be closed together with the peer; wait, or close it {WITH_FORCE}")
     most_sats = payable_sats(channel)
     if fee_sats > most_sats and not is_left_to_peer(channel, fee_sats):

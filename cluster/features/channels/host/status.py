@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from cluster.features.channels.host.book_space import shown_books
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.close_status import chain_trouble, peer_trouble, progress_of
 from cluster.features.channels.host.closing import closes_by_itself, is_retried
@@ -76,7 +77,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         upgrade_awaits=wallet.upgrade_awaits(),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
-        books=tuple(wallet.unused_books()[:MAX_BOOKS]),
+        books=shown_books(wallet),
         channels=tuple(listed),
     )
 

@@ -92,7 +92,7 @@ def _waits(workers: ChannelWorkers) -> bool:
     hosted, note = workers.hosted, workers.hosted.note
     if any(worker.is_busy or worker.trouble for worker in workers.all) or hosted.logged is None:
         return True
-    if note.opening or note.closing or note.forcing:
+    if note.opening or note.closes:
         return True
     talk = hosted.talk
     return talk is not None and bool(talk.inbox or talk.revoked or note.is_shut_down) and hosted.needs_peer

@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host import requests
+from cluster.features.channels.host import requests, rival_closes
 from cluster.features.channels.host.accepting import accept_channel
 from cluster.features.channels.host.accounts import Accounts
 from cluster.features.channels.host.addresses import AddressRelay
@@ -188,7 +188,7 @@ class HostedWallet:
             return self._recovery.answer(request.asks, message)
         try:
             if isinstance(request.asks, BookPiece | CheckSpace | ReserveBook):
-                book_bytes = requests.about_books(self.parts, request.asks)
+                book_bytes = requests.about_books(self.parts, request.asks, message.header.sender)
             elif isinstance(request.asks, AcceptChannels):
                 self.inviter.ask(request.asks, message.header.request_id)
             elif isinstance(request.asks, TryChannel):
@@ -211,7 +211,12 @@ class HostedWallet:
         self.accounts.follow(at_once=True)
         status, addresses = self.accounts.status(), self.addresses.shown()
         status = replace(
-            status, acceptance=self.inviter.account(), settlements=self.money.settlements.shown()
+            status,
+            channels=tuple(
+                rival_closes.shown_to(self.parts, message.header.sender, it) for it in status.channels
+            ),
+            acceptance=self.inviter.account(),
+            settlements=self.money.settlements.shown(),
         )
         end = self.money.invoices.receipts.end(message.header.sender)
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses, receipts_end=end)
@@ -253,7 +258,7 @@ class HostedWallet:
             self.announcements.store(self.visits.rounds)
         parts.rounds.flush()
         self.handover.flush()
-        self._delete_spent_books()
+        self._delete_used_books()
         for batch in self._claims.tick(now_ms, parts.context.turn.random):
             parts.rounds.send((batch.member,), batch.orders, batch.session_id)
         return self._claims.due_ms(now_ms)
@@ -282,16 +287,13 @@ class HostedWallet:
         for worker in workers.all if workers is not None and hosted.note != note else ():
             worker.hurry()
 
-    def _delete_spent_books(self) -> None:
-        """Delete the books that no channel can use. A stolen client could otherwise fill the host for ever."""
+    def _delete_used_books(self) -> None:
         parts = self.parts
-        books, state, roster = parts.context.books, parts.records.state, parts.context.roster
+        books, state = parts.context.books, parts.records.state
         counts = len(state.channels), len(state.used_ids)
         if books is not None and parts.log.is_current and counts != self._tidied:
             self._tidied = counts
             in_use = {channel.proposal.book.id for channel in state.channels}
-            coming = {proposal.book.id for proposal in parts.reserved()}
             for header in list(books.headers(parts.group)):
-                is_void = not roster.role_of(header.dealer) and header.id not in coming
-                if header.id not in in_use and (header.id in state.used_ids or is_void):
+                if header.id not in in_use and header.id in state.used_ids:
                     books.delete(parts.group, header.id)
