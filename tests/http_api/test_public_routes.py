@@ -2,6 +2,7 @@
 
 import json
 import socket
+from base64 import b64decode
 from contextlib import ExitStack
 from hashlib import sha256
 from types import SimpleNamespace
@@ -49,6 +50,13 @@ def test_whoever_pays_at_the_last_moment_gets_the_whole_pass(wall, monkeypatch):
     assert wall.check("/paid/b", bought).status == 200
     monkeypatch.setattr("time.time", lambda: 1_000 + 600 + 3_600)
     assert wall.check("/paid/b", bought).status == 402
+
+
+def test_a_preimage_that_was_misread_as_base64_opens_only_its_own_pass(wall):
+    macaroon, preimage = wall.buy().split(":")
+    texts = preimage, wall.buy()[-64:], "z" * 64, "+/" * 32, preimage[:60], preimage + "0000"
+    answers = [wall.check("/paid/a", f"{macaroon}:{b64decode(text).hex()}") for text in texts]
+    assert [answer.status for answer in answers] == [200] + [402] * 5
 
 
 def test_a_pass_does_not_open_a_dearer_path_that_was_added_later():

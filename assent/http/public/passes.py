@@ -5,7 +5,7 @@ from __future__ import annotations
 import hmac
 import re
 import unicodedata
-from base64 import urlsafe_b64decode
+from base64 import b64encode, urlsafe_b64decode
 from collections.abc import Sequence
 from hashlib import sha256
 from urllib.parse import unquote
@@ -17,7 +17,9 @@ __all__ = ["admits", "macaroon", "price_of"]
 
 # A server may cut, merge, resolve or decode these again, and then serve another path than the one that was judged.
 _AMBIGUOUS = re.compile(r"[\x00-\x1f\x7f\ufffd\\;%?#]|//|[. ](?:/|$)")
-_CREDENTIAL = re.compile(r"(?:L402|LSAT) +([\w+/-]{1,600})={0,2}:([0-9a-f]{64})", re.ASCII | re.IGNORECASE)
+_CREDENTIAL = re.compile(
+    r"(?:L402|LSAT) +([\w+/-]{1,600})={0,2}:([0-9a-f]{64}|[0-9a-f]{96})", re.ASCII | re.IGNORECASE
+)
 _UNTIL = re.compile(rb"valid_until=(\d{1,12})\0")
 
 
@@ -58,6 +60,10 @@ def admits(key: bytes, authorization: str, path: str, now_s: float) -> bool:
     if (given := _CREDENTIAL.fullmatch(authorization)) is None or len(given[1]) % 4 == 1:
         return False
     shown, preimage = urlsafe_b64decode(f"{given[1]}=="), bytes.fromhex(given[2])
+    if len(preimage) == 48:  # l402-requests 0.9.0 decodes lnd's hex as base64, which loses nothing
+        if not re.fullmatch("[0-9a-f]{64}", digits := b64encode(preimage).decode()):
+            return False
+        preimage = bytes.fromhex(digits)
     shown = re.sub(rb"^\x02\x01\x00", b"\2", shown)  # pymacaroons adds an empty location, which is not signed
     if (until := _UNTIL.search(shown)) is None or now_s >= int(until[1]):
         return False

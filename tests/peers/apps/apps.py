@@ -100,16 +100,14 @@ class Reader:
     def __init__(self, *lnd):
         from l402_requests import AsyncL402Client, LndWallet
 
-        class Lnd(LndWallet):
-            async def pay_invoice(self, invoice):
-                # Version 0.9.0 decodes lnd's hex preimage as base64.
-                return base64.b64encode(bytes.fromhex(await super().pay_invoice(invoice))).decode()
-
-        self._client = AsyncL402Client(wallet=Lnd(*lnd), timeout=60)
+        self._client = AsyncL402Client(wallet=LndWallet(*lnd), timeout=60)
 
     async def get(self, url):
         reply = await self._client.get(url)
-        return reply.status_code, reply.text, reply.request.headers.get("Authorization")
+        if header := reply.request.headers.get("Authorization"):
+            # Version 0.9.0 has sent lnd's hex preimage decoded as base64. Report the true one.
+            header = header[:-96] + base64.b64encode(bytes.fromhex(header[-96:])).decode()
+        return reply.status_code, reply.text, header
 
     async def macaroon(self, text):
         """Return the identifier and the caveats as pymacaroons reads them, and the macaroon as it writes it."""
