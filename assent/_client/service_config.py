@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from assent._client.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
 from assent._client.values import duration_s
-from cluster.errors import UsageError
+from cluster.errors import ClusterError, UsageError
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_at
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from assent._client.public_config import PublicConfig
 
 __all__ = [
+    "has_public_routes",
     "SECRET_PREFIX",
     "EventFilter",
     "HttpConfig",
@@ -125,6 +126,15 @@ class ServiceConfig:
 def service_file(datadir: DataDir) -> Path:
     """Return the path of service.yaml in a client's data directory. The file need not exist."""
     return datadir.config_file.with_name("service.yaml")
+
+
+def has_public_routes(datadir: DataDir) -> bool:
+    """Return True if service.yaml is valid, and has a paywall or a Lightning address."""
+    try:
+        public = read_service_config(datadir).public
+    except ClusterError:
+        return False
+    return public is not None and bool(public.paywall or public.addresses)
 
 
 def read_service_config(datadir: DataDir) -> ServiceConfig:

@@ -12,12 +12,13 @@ from assent._client.holdings import Balance, balance
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import Level, ignore
 from cluster.admin.dates import local_date
 from cluster.devices.client_wallets import ClientWallets
-from cluster.errors import ChainError, ConfigError, UsageError, one_line
+from cluster.errors import ChainError, ClusterError, ConfigError, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
@@ -26,6 +27,7 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 __all__ = [
     "capacities",
     "channel_wallets",
+    "fetch_public_receipts",
     "only_payer",
     "other_balances",
     "wallet_with_payment",
@@ -80,6 +82,22 @@ def other_balances(call: Call, synced: SyncedWallet) -> dict[str, Balance]:
             with suppress(ChainError):
                 balances[name] = balance(wallet)
     return balances
+
+
+def fetch_public_receipts(call: Call, synced: SyncedWallet) -> None:
+    """Unlock the client and book the receipts of its public routes, unless the service does. A failure only warns."""
+    if (party := synced.ledger.party) is None or not is_channel_wallet(synced.known.wallet.charter):
+        return
+    from assent._client.channels.invoices.invoices import may_be_unfetched, refresh_invoices
+
+    if may_be_unfetched(synced):
+        try:
+            keys = party.keys(call.unlock(party.datadir))
+            with synced.ledger.locked():
+                client = ClientSession(call.output.report, party, keys, wallets_of_client(party))
+            refresh_invoices(client, synced)
+        except ClusterError as error:
+            call.output.talk(f"receipts of public routes may be missing: {error}", Level.WARNING)
 
 
 def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:

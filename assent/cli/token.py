@@ -26,6 +26,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.money.table import table
 from assent.cli.output import foreign
+from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.errors import UsageError
 from cluster.process.party import Party
@@ -159,6 +160,8 @@ def token_create(
 def token_list(call: Call) -> None:
     """List this client's tokens, including revoked ones. Their secrets are not stored."""
     tokens = list_tokens(client_datadir(call))
+    for trouble in {info.renewal_trouble for info in tokens if info.renewal_trouble}:
+        call.output.talk(trouble, Level.WARNING)
     call.output.give({"tokens": tokens}, _table(tokens) if tokens else "no tokens; see `assent token create`")
 
 

@@ -100,7 +100,7 @@ def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, w
         site.check_booked(sha256(bytes.fromhex(header[-64:])).hexdigest(), 500_000, "l402:/paid")
         shop.pay(tip := site.get("/.well-known/lnurlp/tips?amount=2000000")["pr"])
         site.check_booked(hash_of(tip), 2_000_000, "address:tips")
-        world.until("the books add up", lambda: all(row["kind"] != "unexplained" for row in site.rows()), 1)
+        assert all(row["kind"] != "unexplained" for row in site.rows())
     theft = world.cluster.run("web", "pay", shop.invoice(1_000), "--yes", passphrase=True)
     assert theft.code == 4 and "policy-deny" in str(theft.facts), theft
 

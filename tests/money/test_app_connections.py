@@ -319,3 +319,14 @@ def test_who_can_gives_the_thief_of_a_denied_clients_machine_nothing(purse, tmp_
     )
     report = purse("policy", "who-can", *[str(policy)] * 3, "--roles", "a,b,c", "--stolen", "a")
     assert {loss["to_anyone_sats"] for loss in report["stolen_token"]["machine_losses"]} == {0}
+
+
+def test_a_sum_that_cannot_renew_names_the_chain_backend(purse):
+    pay(purse, token := paying(purse), 600)
+    purse.serve(is_idle)
+    for chain_hours in (None, -30, 0):
+        if chain_hours is not None:
+            left_after(purse, 0, chain_hours)
+        [refusal] = purse.queue({"more": purse.cluster.peer_invoice(600_000)[0]}, token)
+        for text in (str(refusal), purse.printed("token", "list") + purse.said):
+            assert ("`assent chain use URL`" in text) == (chain_hours != 0)

@@ -13,7 +13,7 @@ from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Status
 from cluster.protocol.records.channel_accounts import AccountStage
-from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord
+from cluster.protocol.records.payments import AttemptRecord, InvoicePaidRecord, PaymentKind, PaymentRecord
 
 __all__ = ["TITLES", "ChannelRows", "Transfer"]
 
@@ -48,7 +48,7 @@ class ChannelRows:
     """The channels' part of a channel wallet's books. `transfers` is by txid."""
 
     def __init__(self, ledger: Ledger) -> None:
-        self._positions = Positions(ledger)
+        self._positions, self._book = Positions(ledger), ledger.book
         self.transfers = dict(self._fundings(ledger))
         for txid, (tx, position) in self._positions.closing.items():
             channel = "" if position is None else position.account.channel.hex()
@@ -70,8 +70,16 @@ class ChannelRows:
         missing_msat -= sum(row.channel_change_msat for row in self.changes())
         for entry in entries:
             if not missing_msat and entry.time >= funds.as_of_ms // 1000:
-                break  # all is explained, and the other entries are newer than the channels' figures
+                return []  # all is explained, and the other entries are newer than the channels' figures
             missing_msat -= entry.msat + entry.overpaid_msat - (entry.fee_msat or 0)
+        if missing_msat and any(
+            it.account.stage is not AccountStage.RESOLVED for it in self._positions.channels
+        ):
+            # The channels' next figures will include these receipts.
+            newer = self._book.rows("SELECT paid FROM own_invoice WHERE moved_ms > ?", funds.as_of_ms)
+            missing_msat += sum(
+                msgpack.decode(paid, type=InvoicePaidRecord).received_msat for (paid,) in newer
+            )
         return [_row(RowKind.UNEXPLAINED, funds.as_of_ms // 1000, "", missing_msat)] if missing_msat else []
 
     def _fundings(self, ledger: Ledger) -> Iterator[tuple[bytes, Transfer]]:

@@ -19,12 +19,23 @@ __all__ = ["store_accounts"]
 _ENDING = frozenset({Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED})
 
 
-def store_accounts(ledger: Ledger, status: Status) -> None:
-    """Store the figures of a verified status."""
+def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) -> None:
+    """Store the figures of a verified status. They include each receipt that was booked when it was asked for."""
     if status.refused is None and ledger.party is not None:
-        known, now_ms = read_accounts(ledger), ledger.now_ms()
+        known, now_ms = read_accounts(ledger), asked_ms or ledger.now_ms()
+        status = replace(status, state=_with_booked(ledger, status.state, now_ms))
         accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]
         write_accounts(ledger, accounts, known)
+
+
+def _with_booked(ledger: Ledger, state: State, until_ms: int) -> State:
+    """Add the preimages of booked receipts, since the host sends one before the log has it."""
+    accepted = list(state.accepted)
+    for place, each in enumerate(accepted):
+        stored = None if each.preimage else ledger.index.invoices.with_hash(each.invoice.payment_hash)
+        if stored and stored.paid and stored.paid.at_ms <= until_ms:
+            accepted[place] = replace(each, preimage=stored.paid.preimage)
+    return replace(state, accepted=tuple(accepted))
 
 
 def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> Iterator[ChannelAccountRecord]:

@@ -29,10 +29,13 @@ _ANSWER_S = 2.0
 _BUSY_EVERY_S, _IDLE_EVERY_S = 1.0, 20.0
 
 
-def refresh_capacity(wallet: SyncedWallet, line: NewsLine) -> None:
-    """Ask the host for the certified state, and store its figures. If that fails, the older ones stay."""
+def refresh_capacity(wallet: SyncedWallet, line: NewsLine) -> Status | None:
+    """Return the host's status, and store its figures. If that fails, the older ones stay."""
     with suppress(ClusterError):
-        _store(wallet, HostLink(line.connection, line.wallet, _ANSWER_S).ask())
+        asked_ms = wallet.ledger.now_ms()
+        _store(wallet, status := HostLink(line.connection, line.wallet, _ANSWER_S).ask(), asked_ms)
+        return status
+    return None
 
 
 class CapacityWatch:
@@ -48,7 +51,7 @@ class CapacityWatch:
         on_status: Callable[[Status | None], None] = lambda status: None,
     ) -> None:
         self._wallet, self._line, self._on_status = wallet, line, on_status
-        self._answered_at = time.monotonic()
+        self._answered_at, self._asked_ms = time.monotonic(), 0
         self._call: HostCall | None = None
         self.due_at = 0.0
         """The monotonic time of the next question."""
@@ -76,6 +79,7 @@ class CapacityWatch:
                 self._call.end()
             if now_s - self._answered_at >= 2 * _IDLE_EVERY_S:
                 self._on_status(None)
+            self._asked_ms = self._wallet.ledger.now_ms()
             self._ask(Request(Query()))
             self.due_at = now_s + _IDLE_EVERY_S
 
@@ -85,7 +89,7 @@ class CapacityWatch:
         if isinstance(result, Request):
             self._ask(result)
             return
-        _store(self._wallet, result)
+        _store(self._wallet, result, self._asked_ms)
         self._answered_at = now_s
         self._on_status(result)
 
@@ -97,8 +101,8 @@ class CapacityWatch:
         line.connection.send(line.connection.client.call_host(self._call, now(), os.urandom(32)))
 
 
-def _store(wallet: SyncedWallet, status: Status) -> None:
+def _store(wallet: SyncedWallet, status: Status, asked_ms: int) -> None:
     if status.refused is None:
-        store_accounts(wallet.ledger, status)
+        store_accounts(wallet.ledger, status, asked_ms)
         store_capacity(wallet.ledger, totals_of(status, group_of(wallet.known.wallet).w))
         wallet.channels_asked_ms = wallet.ledger.now_ms()

@@ -14,7 +14,7 @@ from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.news_line import NewsLine
-from assent._client.channels.payments.results import catch_up
+from assent._client.channels.payments.results import catch_up, fetch_receipts
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.successors.plans import with_renewals
@@ -42,17 +42,14 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
     with open_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         with client.line() as connection:
             link = HostLink(connection, known.wallet, answer_s)
-            status = link.demand()
+            asked_ms, status = wallet.ledger.now_ms(), link.demand()
             listed = link.listing(status)
+            store_accounts(wallet.ledger, status, asked_ms)
+            store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
             if not has_service(wallet):
                 with suppress(ClusterError):
                     catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
-                    if status.receipts_end or line.former_hosts():
-                        from assent._client.channels.invoices.receipts import ReceiptWatch
-
-                        ReceiptWatch(wallet.ledger, line, client.keys).catch_up(status.receipts_end, answer_s)
-        store_accounts(wallet.ledger, status)
-        store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
+                    fetch_receipts(wallet, line, client.keys, status.receipts_end, answer_s)
         if not has_service(wallet):  # or the books could not explain what invoices have brought
             with suppress(ClusterError):
                 refresh_invoices(client, wallet)

@@ -26,7 +26,7 @@ from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
-from assent._client.tokens.daily_sum import left_today_msat
+from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
@@ -273,9 +273,11 @@ class _Intake:
         if token.id not in self._left_msat:
             self._left_msat[token.id] = left_today_msat(self._wallet.ledger, token)
         if msat > (left_msat := self._left_msat[token.id]):
+            app = TOKEN_APP.get(token)
+            trouble = renewal_trouble(self._wallet.ledger) if app and msat <= 1000 * app[1] else ""
             raise Refused(
                 f"this payment needs {-(-msat // 1000):,} sat with its fee cap, but {left_msat // 1000:,} sat is left "
-                "of the connection's daily sum; wait, or create a connection with a higher sum",
+                f"of the connection's daily sum; {trouble or 'wait, or create a connection with a higher sum'}",
                 code="daily-sum-exceeded",
             )
         self._left_msat[token.id] -= msat

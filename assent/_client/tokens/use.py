@@ -10,7 +10,7 @@ from msgspec import Struct
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config
-from assent._client.tokens.daily_sum import left_today_msat
+from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
 from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
@@ -29,7 +29,7 @@ class TokenInfo(Struct, frozen=True):
     """A token without its secret. `wallet` is None if it is for all wallets, and `revoked_ms` until it is revoked.
 
     `expires_ms` is None if it never expires, and `max_unpaid` unless its owner has chosen that limit. Only a
-    connection that may pay has the last three; `left_today_sats` is None if it has ended or its wallet is unreadable.
+    connection that may pay has the last four; `left_today_sats` is None if it has ended or its wallet is unreadable.
     """
 
     id: str
@@ -47,6 +47,7 @@ class TokenInfo(Struct, frozen=True):
     daily_sats: int | None = None
     max_fee_sats: int | None = None
     left_today_sats: int | None = None
+    renewal_trouble: str = ""
 
 
 class PayingTokens(Struct, frozen=True):
@@ -65,10 +66,10 @@ def token_info(token: StoredToken, wallets: ClientWallets, party: Party | None =
     """Describe a token of the client that has these wallets."""
     record = token.record
     names = {entry.charter.wallet_id: name for name, entry in wallets.wallets.items()}
-    app, left_sats = TOKEN_APP.get(record), None
+    app, left_sats, trouble = TOKEN_APP.get(record), None, ""
     _, daily_sats, max_fee_sats = app if app and Scope.PAY in record.scopes else (b"", None, None)
     if party and daily_sats and token.revoked_ms is None and not has_expired(record):
-        left_sats = _left_sats(party, wallets, record)
+        left_sats, trouble = _daily_sum(party, wallets, record)
     return TokenInfo(
         record.id.hex(),
         record.name,
@@ -85,18 +86,19 @@ def token_info(token: StoredToken, wallets: ClientWallets, party: Party | None =
         daily_sats,
         max_fee_sats,
         left_sats,
+        trouble,
     )
 
 
-def _left_sats(party: Party, wallets: ClientWallets, record: TokenRecord) -> int | None:
+def _daily_sum(party: Party, wallets: ClientWallets, record: TokenRecord) -> tuple[int | None, str]:
     for entry in wallets.wallets.values():
         if entry.wallet is not None and entry.wallet.wallet_id == record.wallet_id:
             # The list must still work when a token has to be revoked.
             with suppress(StateError, sqlite3.Error), WalletDb.opened(party.datadir, entry.wallet) as book:
                 ledger = Ledger(book, record.wallet_id, party, ignore)
                 ledger.catch_up()
-                return left_today_msat(ledger, record) // 1000
-    return None
+                return left_today_msat(ledger, record) // 1000, renewal_trouble(ledger)
+    return None, ""
 
 
 def list_tokens(datadir: DataDir) -> list[TokenInfo]:

@@ -17,6 +17,7 @@ from assent._client.channels.invoices.invoices import (
     find_invoice,
     invoice_warnings,
     list_invoices,
+    may_be_unfetched,
     refresh_invoices,
     wait_for_invoice,
     watch_invoice,
@@ -26,6 +27,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.waiting import has_service
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.channel_wallets import fetch_public_receipts
 from assent.cli.lightning.invoice_view import invoice_lines, offer_lines, own_invoice_text, own_invoices_text
 from assent.events import Level
 from cluster.errors import ClusterError, NoQuorum, PeerError, Refused, Waiting
@@ -137,6 +139,8 @@ def status(call: Call, *, name: str, wallet: str, wait: str | None) -> None:
     """
     wait_s = 0 if wait is None else duration_s(wait, "--wait", zero=True)
     with _opened(call, wallet) as command:
+        if may_be_unfetched(command.wallet, name):
+            refresh_invoices(command.unlock(), command.wallet)
         shown = find_invoice(command.wallet, name)
         if shown.status is not InvoiceStatus.PAID and has_service(command.wallet):
             shown = watch_invoice(command.wallet, name, wait_s)
@@ -182,7 +186,7 @@ def cancel(call: Call, *, name: str, wallet: str) -> None:
 def listed(call: Call, *, wallet: str, most: int) -> None:
     """List your invoices with their status, newest last.
 
-    The passphrase is needed only if one is unpaid and the wallet service does not run.
+    The passphrase is needed only without the wallet service, if one is unpaid or you have public routes.
     """
     with _opened(call, wallet) as command:
         if command.wallet.ledger.index.invoices.watched(0, 1) and not has_service(command.wallet):
@@ -190,6 +194,8 @@ def listed(call: Call, *, wallet: str, most: int) -> None:
                 refresh_invoices(command.unlock(), command.wallet)
             except PeerError as error:
                 call.output.talk(f"this may be out of date: {error}", Level.WARNING)
+        else:
+            fetch_public_receipts(call, command.wallet)
         invoices = list_invoices(command.wallet, most)[::-1]
     call.output.give({"invoices": invoices}, own_invoices_text(call.output, invoices))
 

@@ -6,11 +6,15 @@ import dataclasses
 from collections.abc import Sequence
 
 from assent._client.members.boards import known_board
+from assent._client.records import wallets_of_client
+from assent._client.service_config import has_public_routes
+from assent._client.state import open_wallet
 from assent._device.locating import SUCCESSOR
 from assent._device.processes.processes import in_background, stop_device
 from assent._device.renewal import renewal
 from assent._device.system_services.installing import is_installed
 from assent.cli.call import Call
+from assent.cli.channel_wallets import channel_wallets, fetch_public_receipts
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.output import words_table
 from assent.cli.owner import confirm
@@ -19,7 +23,7 @@ from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.process.party import own_identity_beside
+from cluster.process.party import opened, own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint
 from cluster.protocol.messages.codec import encode
@@ -64,11 +68,21 @@ def with_successor(
     question = "Make a new seed phrase, propose this change, and restart this device?"
     confirm(call, question, "not proposed", skip=False)
     call.keep_passphrase(datadir).wipe()
+    _book_receipts(call, datadir.beside("client"))
     if datadir.beside(SUCCESSOR).seed_file.exists():
         call.output.talk("the seed phrase that you wrote down at the last attempt is used again")
     record, passphrase = TerminalOwner(call).record_seed_phrase, call.passphrase.kept[0]
     keys = renewal.make_successor(datadir, vacancy.own.seats, passphrase, record, kdf_memory_mib)
     return dataclasses.replace(vacancy, own_keys=keys)
+
+
+def _book_receipts(call: Call, client: DataDir) -> None:
+    """Book the receipts of public routes, which the client's new keys could neither fetch nor verify."""
+    if client.seed_file.exists() and has_public_routes(client):
+        with opened(client, "client") as party:
+            for known in channel_wallets(party, wallets_of_client(party)).values():
+                with open_wallet(call.output.report, client, known, party) as wallet:
+                    fetch_public_receipts(call, wallet)
 
 
 def finish_proposing(call: Call, datadir: DataDir, board: Board, proposal_id: bytes) -> None:

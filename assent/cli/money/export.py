@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
-from assent.cli.call import Call, common
-from assent.cli.channel_wallets import warn_of_stale_channels
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.channel_wallets import fetch_public_receipts, warn_of_stale_channels
 from assent.cli.money.options import wallet_option, watching
 from assent.events import Level
 from cluster.errors import UsageError
@@ -23,6 +23,7 @@ _DAY = click.DateTime(["%Y-%m-%d"])
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 @click.option("--out", type=click.Path(path_type=Path), help="Write to this new file instead of stdout.")
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
@@ -42,6 +43,7 @@ def export(
     """Write the wallet's books as CSV, for a spreadsheet or an accounting program.
 
     Each deposit and each payee has a row, with its name, note, approvers and the running balance. Amounts are in sat.
+    The passphrase only serves to fetch the receipts of public routes while the wallet service does not run.
 
     \b
     Examples:
@@ -56,6 +58,7 @@ def export(
     with watching(call, wallet) as synced:
         if synced.trouble:
             call.output.talk(f"warning: new blocks may be missing: {synced.trouble}", Level.WARNING)
+        fetch_public_receipts(call, synced)
         warn_of_stale_channels(call, synced)
         lines = csv_lines(synced, period, with_unpaid=with_unpaid)
         if out is not None:

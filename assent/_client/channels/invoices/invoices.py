@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from contextlib import suppress
 from enum import StrEnum
 
 from msgspec import Struct
@@ -15,6 +16,8 @@ from assent._client.channels.receivable import theft_warning, warnings_for
 from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.waiting import has_service
+from assent._client.service_config import has_public_routes
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, Refused, UsageError
@@ -33,6 +36,7 @@ __all__ = [
     "find_invoice",
     "invoice_warnings",
     "list_invoices",
+    "may_be_unfetched",
     "refresh_invoices",
     "wait_for_invoice",
     "watch_invoice",
@@ -147,15 +151,26 @@ def list_invoices(wallet: SyncedWallet, most: int, *, before: str | None = None)
 
 
 def refresh_invoices(client: ClientSession, wallet: SyncedWallet) -> None:
-    """Ask the host about the unpaid invoices, and store the payments. A running wallet service does this itself."""
-    if wallet.ledger.index.invoices.watched(0, 1):
+    """Ask the host about unpaid and public invoices, and store payments. A running wallet service does this itself."""
+    if wallet.ledger.index.invoices.watched(0, 1) or has_public_routes(client.party.datadir):
         from assent._client.channels.invoices.receiving import ask_about_all
 
         ask_about_all(client, wallet)
 
 
+def may_be_unfetched(wallet: SyncedWallet, name: str = "") -> bool:
+    """Return True if only the host may know of a public route's receipt: the one with this name, or any."""
+    with suppress(UsageError):
+        if name and _named(wallet, name):
+            return False
+    party = wallet.ledger.party
+    return party is not None and has_public_routes(party.datadir) and not has_service(wallet)
+
+
 def wait_for_invoice(client: ClientSession, wallet: SyncedWallet, name: str, wait_s: float) -> OwnInvoice:
     """Return an invoice once it is no longer open, or as it stands after `wait_s` seconds."""
+    if may_be_unfetched(wallet, name):
+        refresh_invoices(client, wallet)
     if (stored := _named(wallet, name)).paid is None:
         from assent._client.channels.invoices.receiving import await_payment
 

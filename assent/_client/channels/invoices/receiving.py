@@ -14,6 +14,7 @@ from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.waiting import has_service
+from assent._client.service_config import has_public_routes
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.devices.host_call import HostCall
@@ -130,7 +131,9 @@ def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
         while page := wallet.ledger.index.invoices.watched(after, MAX_BATCH):
             _ask(wallet, line, tuple(payment_hash for _, payment_hash in page))
             after = page[-1][0]
-        refresh_books(wallet, line)
+        if not after and has_public_routes(client.party.datadir):
+            _ask(wallet, line, ())  # raises if the host is silent
+        refresh_books(wallet, line, client.keys)
 
 
 def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: bytes) -> None:
@@ -179,7 +182,7 @@ def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceR
             with suppress(PeerError):
                 line.wait(min(ask_at, end_s) - time.monotonic())
         if not has_service(wallet):
-            refresh_books(wallet, line)
+            refresh_books(wallet, line, client.keys)
 
 
 def _ask(

@@ -1,0 +1,132 @@
+"""The books of a paywall are right at any moment, with or without the wallet service."""
+
+from unittest.mock import Mock
+
+import pytest
+from money.test_changing_the_host import purse  # noqa: F401
+from money.test_channel_money import CHANNELS
+from money.test_unstored_receipts import booked, hand_over, serve, unexplained_msat
+from worlds.channel_members import HOST, OTHER
+from worlds.homely import PASS
+from worlds.unstored import MSAT, sell, sign
+
+from assent._client.books.channel_rows import ChannelRows
+from assent._client.channels.invoices.receipts import ReceiptWatch
+from assent._client.channels.news_line import news_line
+from assent._client.payment_state.channel_history import lightning_history
+from assent._client.service_config import read_service_config
+from assent.cli.member import new_words
+from assent.service.channels import ChannelWorker
+from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.io.storage.files import write_private
+
+# ruff: noqa: F811 -- fixtures
+
+pytestmark = pytest.mark.slow
+
+
+def missing_msat(wallet):
+    rows = ChannelRows(wallet.ledger).unexplained(lightning_history(wallet.ledger))
+    return sum(row.channel_msat for row in rows)
+
+
+def hold_a_receipt(cluster, invoice):
+    cluster.tamper = lambda _, order, reply: None if isinstance(order, AskPreimage) else reply
+    [htlc_id] = cluster.peer.pay(invoice.text, cluster.blocks.tip + 147)
+    cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
+    return htlc_id
+
+
+def configure(purse):
+    text = "public:\n  url: https://news.example\n  addresses:\n    - name: tips\n"
+    write_private(purse.datadir.path / "service.yaml", text.encode())
+    assert read_service_config(purse.datadir).public
+
+
+@pytest.mark.parametrize("foreign_msat", [0, 5_000])
+def test_steady_receipts_are_never_unexplained(purse, foreign_msat):
+    cluster = purse.cluster
+    if foreign_msat:
+        cluster.be_paid(cluster.invoice(foreign_msat))
+    serve(purse)
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        worker = ChannelWorker(client, wallet, line)
+        for number in range(12):
+            cluster.run(ms=1_100)
+            sell(cluster, msat=MSAT + number)
+            worker.step()
+            assert missing_msat(wallet) == foreign_msat
+        assert len(lightning_history(wallet.ledger)) == 12
+
+
+def test_a_receipt_whose_preimage_is_not_yet_in_the_log_is_not_unexplained(purse):
+    cluster, [invoice] = purse.cluster, sign(purse.cluster)
+    hold_a_receipt(cluster, invoice)
+    cluster.tamper = lambda _, order, reply: reply if isinstance(order, AskPreimage) else None
+    serve(purse, 25_000)
+    assert cluster.hosted().parts.records.state.accepted[0].preimage is None
+    assert booked(purse) == [invoice.payment_hash.hex()] and not unexplained_msat(purse)
+
+
+def test_a_receipt_that_is_settled_after_its_expiry_is_not_unexplained(purse, monkeypatch):
+    monkeypatch.setattr("assent._client.channels.invoices.unstored.LIFE_S", 5)
+    monkeypatch.setattr("cluster.features.channels.host.unstored.LIFE_S", 5)
+    cluster = purse.cluster
+    sell(cluster, msat=2 * MSAT)
+    htlc_id = hold_a_receipt(cluster, sign(cluster)[0])
+    cluster.run(ms=8_000)
+    purse("channel", "list", *PASS)
+    assert len(booked(purse)) == 1 and not unexplained_msat(purse)
+    cluster.tamper = None
+    cluster.wait(lambda: htlc_id in cluster.peer.results)
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        ReceiptWatch(wallet.ledger, line, client.keys).catch_up(b"end", 5)
+    assert len(booked(purse)) == 2 and not unexplained_msat(purse)
+
+
+@pytest.mark.parametrize("command", ["list", "status", "create", "export"])
+def test_commands_fetch_receipts_without_the_service(purse, command):
+    configure(purse)
+    [sold] = sell(purse.cluster)
+    words = {"list": (), "status": (sold,), "create": ("5sat",)}.get(command)
+    out = purse.printed(*(("export", *CHANNELS, *PASS) if words is None else ("invoice", command, *words)))
+    assert command == "create" or sold[:12] in out
+    with purse.opened() as (_, wallet):
+        assert [it.payment_hash for it in lightning_history(wallet.ledger)] == [sold]
+        assert not missing_msat(wallet)
+
+
+def test_an_export_goes_on_without_the_host(purse):
+    configure(purse)
+    purse.cluster.stop(HOST)
+    purse.printed("export", *CHANNELS, *PASS)
+    assert "receipts of public routes may be missing" in purse.said
+
+
+@pytest.mark.parametrize("reader", ["command", "service"])
+def test_a_receipt_that_two_hosts_settled_is_booked(purse, reader):
+    cluster, [invoice] = purse.cluster, sign(purse.cluster)
+    htlc_id = hold_a_receipt(cluster, invoice)
+    cluster.stop(HOST)
+    cluster.tamper = None
+    hand_over(cluster, OTHER)
+    cluster.wait(lambda: htlc_id in cluster.peer.results)
+    sold = {invoice.payment_hash.hex(), *sell(cluster)}
+    cluster.restart(HOST)
+    cluster.run(ms=5_000)
+    purse("channel", "list", *PASS) if reader == "command" else serve(purse, 25_000)
+    with purse.opened() as (_, wallet):
+        assert {it.payment_hash for it in lightning_history(wallet.ledger)} == sold
+        assert not missing_msat(wallet)
+
+
+def test_receipts_are_booked_before_new_seed_words_are_made(purse, monkeypatch):
+    configure(purse)
+    sold, device = sell(purse.cluster), Mock(beside=lambda _: purse.datadir)
+    monkeypatch.setattr(new_words, "read_config", lambda _: Mock(state_store=None))
+    monkeypatch.setattr(new_words, "confirm", Mock())
+    monkeypatch.setattr(new_words, "TerminalOwner", Mock(side_effect=InterruptedError))
+    with pytest.raises(InterruptedError):
+        new_words.with_successor(Mock(), device, Mock(own=Mock(seats=[None, Mock(kind="client")])), None)
+    with purse.opened() as (_, wallet):
+        assert [it.payment_hash for it in lightning_history(wallet.ledger)] == sold
