@@ -84,13 +84,13 @@ def test_a_receipt_that_is_settled_after_its_expiry_is_not_unexplained(purse, mo
     assert len(booked(purse)) == 2 and not unexplained_msat(purse)
 
 
-@pytest.mark.parametrize("command", ["list", "status", "create", "export"])
+@pytest.mark.parametrize("command", ["list", "status", "export"])
 def test_commands_fetch_receipts_without_the_service(purse, command):
     configure(purse)
     [sold] = sell(purse.cluster)
-    words = {"list": (), "status": (sold,), "create": ("5sat",)}.get(command)
+    words = {"list": (), "status": (sold,)}.get(command)
     out = purse.printed(*(("export", *CHANNELS, *PASS) if words is None else ("invoice", command, *words)))
-    assert command == "create" or sold[:12] in out
+    assert sold[:12] in out
     with purse.opened() as (_, wallet):
         assert [it.payment_hash for it in lightning_history(wallet.ledger)] == [sold]
         assert not missing_msat(wallet)

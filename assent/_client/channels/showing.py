@@ -12,9 +12,10 @@ from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.funding import funding_of
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.invoices.invoices import refresh_invoices
+from assent._client.channels.invoices.receiving import fetch_receipts
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.news_line import NewsLine
-from assent._client.channels.payments.results import catch_up, fetch_receipts
+from assent._client.channels.payments.results import catch_up
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.successors.plans import with_renewals
@@ -49,7 +50,7 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             if not has_service(wallet):
                 with suppress(ClusterError):
                     catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
-                    fetch_receipts(wallet, line, client.keys, status.receipts_end, answer_s)
+                    fetch_receipts(client, wallet, line, status)
         if not has_service(wallet):  # or the books could not explain what invoices have brought
             with suppress(ClusterError):
                 refresh_invoices(client, wallet)

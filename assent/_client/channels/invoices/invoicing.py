@@ -47,7 +47,7 @@ def issue(
             signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
         if line.cache_info().currsize and _needs_figures(wallet, line(), wishes):
-            refresh_books(wallet, line(), client.keys)
+            refresh_books(wallet, line())
     return issued
 
 

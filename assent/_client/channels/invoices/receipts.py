@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from assent._client.channels.invoices.receiving import paid_record
+from assent._client.channels.invoices.proofs import paid_record
 from assent._client.channels.invoices.unstored import mac_key, mac_of
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.ledger import Ledger

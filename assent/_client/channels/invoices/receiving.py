@@ -7,8 +7,10 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 
+from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import ANSWER_S, refusal_error
 from assent._client.channels.invoice_locks import forgotten_invoices
+from assent._client.channels.invoices.proofs import paid_record, proves_payment
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.ledger import Ledger
@@ -28,10 +30,10 @@ from cluster.features.channels.protocol.payments import (
     News,
     PaymentAsks,
 )
+from cluster.features.channels.protocol.requests import Status
 from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
-from lightning.preimages import hash_of
 
-__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "paid_record", "store_news"]
+__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "fetch_receipts", "store_news"]
 
 _LATE_MS = 2 * 86_400_000
 """How long after its expiry an invoice is asked about. HTLCs that came in time may wait 144 blocks for the members."""
@@ -39,7 +41,7 @@ _LATE_MS = 2 * 86_400_000
 _ASK_EVERY_S = 4.0
 """The host tells of a payment unasked, so asking only makes up for a lost message."""
 
-_NEXT_PAGE_S = 0.5
+_NEXT_PAGE_S, _PAGE_S = 0.5, 5.0
 
 _LAST_ANSWER_S = 2.0
 """How long the host gets for the question at the end of a wait."""
@@ -48,7 +50,7 @@ _LAST_ANSWER_S = 2.0
 def store_news(ledger: Ledger, arrived: Sequence[News]) -> bool:
     """Store and report the payments that the news proves, and its cancellations. Return True if one was new."""
     said, index = [item for news in arrived for item in news.invoices], ledger.index.invoices
-    proven = {item.payment_hash: item for item in said if _proves_payment(item)}
+    proven = {item.payment_hash: item for item in said if proves_payment(item)}
     unpaid = filter(None, (index.with_hash(s.payment_hash) for s in said if s.payment_hash not in proven))
     index.unwatch([s.record.payment_hash for s in unpaid if s.record.expires_ms + _LATE_MS < ledger.now_ms()])
     ended = ({item.payment_hash: item for item in said if item.is_cancelled} | proven).values()
@@ -59,19 +61,6 @@ def store_news(ledger: Ledger, arrived: Sequence[News]) -> bool:
             ledger.append(records)
             Reporter(ledger).report_channels()
     return bool(records)
-
-
-def _proves_payment(item: InvoiceNews) -> bool:
-    return item.preimage is not None and hash_of(item.preimage) == item.payment_hash
-
-
-def paid_record(item: InvoiceNews, amount_msat: int, now_ms: int) -> InvoicePaidRecord | None:
-    """Return the record of a payment, or None unless the news has its preimage."""
-    if item.preimage is None or not _proves_payment(item):
-        return None
-    # BOLT 4 lets a payee take up to twice the amount.
-    received_msat = max(amount_msat, min(item.received_msat, 2 * amount_msat))
-    return InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, received_msat)
 
 
 def _ending(ledger: Ledger, item: InvoiceNews) -> InvoicePaidRecord | InvoiceCancelledRecord | None:
@@ -133,7 +122,19 @@ def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
             after = page[-1][0]
         if not after and has_public_routes(client.party.datadir):
             _ask(wallet, line, ())  # raises if the host is silent
-        refresh_books(wallet, line, client.keys)
+        fetch_receipts(client, wallet, line, refresh_books(wallet, line))
+
+
+def fetch_receipts(
+    client: ClientSession, wallet: SyncedWallet, line: NewsLine, status: Status | None
+) -> None:
+    """Book the receipts of public routes unless the service does, and then store figures that include them."""
+    if status is not None and (status.receipts_end or line.former_hosts()) and not has_service(wallet):
+        from assent._client.channels.invoices.receipts import ReceiptWatch
+
+        with suppress(PeerError):
+            if ReceiptWatch(wallet.ledger, line, client.keys).catch_up(status.receipts_end, _PAGE_S):
+                refresh_capacity(wallet, line)
 
 
 def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: bytes) -> None:
@@ -145,7 +146,7 @@ def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: byt
     item = next(
         (each for each in news.invoices if each.payment_hash == payment_hash), InvoiceNews(payment_hash)
     )
-    if item.is_cancelled or _proves_payment(item):
+    if item.is_cancelled or proves_payment(item):
         return
     if (refused := news.refused or item.refused) is None:
         raise Misbehaviour(
@@ -182,7 +183,7 @@ def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceR
             with suppress(PeerError):
                 line.wait(min(ask_at, end_s) - time.monotonic())
         if not has_service(wallet):
-            refresh_books(wallet, line, client.keys)
+            fetch_receipts(client, wallet, line, refresh_books(wallet, line))
 
 
 def _ask(

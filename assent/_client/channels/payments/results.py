@@ -19,34 +19,22 @@ from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import AskPayments, News, PaymentNews
-from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.features.channels.protocol.requests import Status
 from cluster.protocol.records.log import Body
 
-__all__ = ["catch_up", "fetch_receipts", "refresh_books", "store_results"]
+__all__ = ["catch_up", "refresh_books", "store_results"]
 
 _ANSWER_S = 2.0
 
 
-def refresh_books(wallet: SyncedWallet, line: NewsLine, keys: ConnectionKeys) -> None:
-    """Store the channels' figures, and the payments and receipts that explain them. A failure keeps the old ones."""
+def refresh_books(wallet: SyncedWallet, line: NewsLine) -> Status | None:
+    """Store the channels' figures and the payments' results, and return the status. A failure keeps the old ones."""
     status = refresh_capacity(wallet, line)
     if not has_service(wallet):
         with suppress(ClusterError):
             catch_up(wallet.ledger, line, _ANSWER_S)
-            if status is not None:
-                fetch_receipts(wallet, line, keys, status.receipts_end, _ANSWER_S)
             HistoryUpkeep(wallet.ledger, line).run_once(_ANSWER_S)
-
-
-def fetch_receipts(
-    wallet: SyncedWallet, line: NewsLine, keys: ConnectionKeys, end: bytes, timeout_s: float
-) -> None:
-    """Book the receipts of public routes, and then store figures that include them. `end` is from a status."""
-    if end or line.former_hosts():
-        from assent._client.channels.invoices.receipts import ReceiptWatch
-
-        if ReceiptWatch(wallet.ledger, line, keys).catch_up(end, timeout_s):
-            refresh_capacity(wallet, line)
+    return status
 
 
 def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:

@@ -109,7 +109,7 @@ def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None
             driver = PaymentDriver(wallet, line, authority, only=plan.payment.id)
             driver.is_ready = quoted is not None
             if _follow(command, plan, line, driver) and not has_service(wallet):
-                refresh_books(wallet, line, client.keys)
+                refresh_books(wallet, line)
     except (PeerError, AuthenticationError) as error:
         state, payment = _load(wallet, plan)
         if not (state.has_paid(payment) or state.is_final(payment)):

@@ -31,6 +31,7 @@ from lightning.values import Refusal, Value
 from taproot.invoices import NotProven
 
 INVOICES = "invoices"
+_HASHES = b"hashes"
 
 MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
 """A client's allowance of invoices, since each may stay on disk for ever. One that is paid does not count."""
@@ -80,6 +81,7 @@ class Invoices:
         self._shelf = wallet.shelves.add_packed(INVOICES, Issued)
         self.stored_together = self._shelf.together
         self.receipts = Receipts(wallet.shelves)
+        self._settling = wallet.shelves.add("settling", bytes)
         self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 
@@ -180,10 +182,27 @@ class Invoices:
         self._unpaid.use(client, 1, now_ms)
 
     def keep(self, accepted: Iterable[Issued]) -> None:
-        """Store the unstored invoices that the next entry accepts."""
+        """Store the unstored invoices that the next entry accepts, and which ones then await their preimages."""
+        hashes = []
         with self.stored_together():
             for issued in accepted:
                 self._shelf.put(issued, issued.asked.lock.payment_hash, is_open=False)
+                hashes.append(issued.asked.lock.payment_hash)
+        if hashes:
+            hashes += (
+                it.invoice.payment_hash for it in self._wallet.records.state.accepted if not it.preimage
+            )
+            self._settling.put(b"".join(hashes), _HASHES, is_open=True)
+
+    def unsettled(self, client: bytes) -> list[bytes]:
+        """Return the hashes of a client's accepted unstored invoices whose preimages only a later host may have."""
+        hashes = self._settling.open.get(_HASHES, b"")
+        kept = filter(None, (self.find(hashes[at : at + 32]) for at in range(0, len(hashes), 32)))
+        return [
+            it.asked.lock.payment_hash
+            for it in kept
+            if it.metadata and it.client == client and not it.preimage
+        ]
 
     def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
         """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""

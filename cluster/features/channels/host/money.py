@@ -19,6 +19,7 @@ from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.payments import (
+    MAX_BATCH,
     AskInvoices,
     AskNeeds,
     AskPayments,
@@ -131,6 +132,8 @@ class Money:
     def _send_receipts(self, after: bytes, message: Message) -> None:
         receipts, client = self.invoices.receipts, message.header.sender
         hashes, cursor = receipts.page(client, after)
+        if not self._wallet.log.leads:
+            hashes = [*hashes, *self.invoices.unsettled(client)][:MAX_BATCH]
         news = replace(blank_news(self._wallet), invoices=tuple(map(self.invoices.news, hashes)))
         send_news(self._wallet, message, replace(news, cursors=(cursor, receipts.end(client))))
 
