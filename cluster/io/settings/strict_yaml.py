@@ -363,14 +363,17 @@ class _Builder:
         if not event.style and not isinstance(self._plain(event), str):
             raise self._fail(event, path, f"has the invalid key {shown(key, 40)}; a key must be a word")
 
-    def _comma_hint(self) -> str:
-        """Return advice on writing amounts if YAML split one like `500,000sat` at its comma, or else ""."""
-        key_is_digits = bool(self._open) and (self._open[-1].key or "")[:1].isdigit()
-        return (
-            "a comma in braces ends a value, so write `500_000sat` or `0.5btc`; else "
-            if key_is_digits
-            else ""
-        )
+    def _empty_hint(self, event: ScalarEvent) -> str:
+        """Return advice on the likely reason why a key has no value, or else ""."""
+        if event.value or not (key := self._open and self._open[-1].key):
+            return ""
+        if ":" in key:
+            return "put a space after the colon; else "
+        assert event.start_mark is not None
+        if self._text[: event.start_mark.index].rstrip().endswith(":"):
+            return "indent any lines that belong under it; else "
+        fix = "write `500_000sat` or `0.5btc`" if key[0].isdigit() else "quote a text that has one"
+        return f"a comma in braces ends a value, so {fix}; else "
 
     def _value(self, event: ScalarEvent) -> str | int | bool | None:
         """Parse an unquoted scalar by the strict rules: a string, decimal integer, boolean or null."""
@@ -386,7 +389,7 @@ class _Builder:
             return None
         if text in {"", "~"} or text.lower() == "null":
             raise self._fail(
-                event, self._next_path(), f"has no value; {self._comma_hint()}write one (or `null`)"
+                event, self._next_path(), f"has no value; {self._empty_hint(event)}write one (or `null`)"
             )
         if text.lower() in _BOOLEAN_LIKE:
             raise self._fail(
