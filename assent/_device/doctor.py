@@ -30,7 +30,14 @@ from assent._device.policies.upgrade import report_upgrade
 from assent._device.policies.vacancies import vacancies_in
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.processes.processes import ServiceState, is_service_running
-from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
+from assent._device.service_settings import (
+    PUBLIC_STOPPED,
+    RESTART_ADVICE,
+    START_ADVICE,
+    is_public_stopped,
+    needs_restart,
+    settings_fault,
+)
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
@@ -85,7 +92,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     client = datadir if config.is_client_or_viewer else datadir.beside("client")
     problems += renewal_problems(client)
     problems += _check_service_settings(client)
-    problems += _check_service(datadir, progress)
+    problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)
     problems += _check_members(datadir, config)
     client = datadir.beside("client")
@@ -117,12 +124,14 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
         yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)
 
 
-def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
-    """Report if the wallet service runs. It is optional for a client alone, but belongs beside a running node."""
+def _check_service(datadir: DataDir, client: DataDir, progress: Progress) -> Iterator[Problem]:
+    """Report if the wallet service runs. It is needed for a public listener, and beside a running node."""
     is_running = is_service_running(datadir)
-    if is_running is False and process_at(datadir.control_socket):
-        client = members_if_known(datadir.beside("client"))
-        if client is not None and client.removed:
+    if is_running is False and is_public_stopped(client):
+        yield Problem(ProblemCode.SERVICE_STOPPED, PUBLIC_STOPPED, START_ADVICE)
+    elif is_running is False and process_at(datadir.control_socket):
+        members = members_if_known(client)
+        if members is not None and members.removed:
             return
         yield Problem(
             ProblemCode.SERVICE_STOPPED,

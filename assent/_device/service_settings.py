@@ -31,14 +31,21 @@ from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 
 __all__ = [
+    "PUBLIC_STOPPED",
     "RESTART_ADVICE",
+    "START_ADVICE",
     "Receiver",
     "ServiceSettings",
     "configure_service",
+    "is_public_stopped",
     "needs_restart",
     "settings_fault",
 ]
 
+PUBLIC_STOPPED = (
+    "the wallet service is not running, so paid pages, Lightning addresses and apps get no answer"
+)
+START_ADVICE = "start it with `assent service run --background`, or by its systemd or launchd unit"
 RESTART_ADVICE = (
     "restart it: run `assent stop` and then `assent run` (or `assent service run`), "
     "or restart its systemd or launchd unit if it has one"
@@ -138,6 +145,12 @@ def settings_fault(client: DataDir) -> str:
     except ClusterError as error:
         return str(error)
     return ""
+
+
+def is_public_stopped(client: DataDir) -> bool:
+    """Return True if service.yaml asks for the public listener, and the wallet service is not running."""
+    is_wanted = not settings_fault(client) and read_service_config(client).public is not None
+    return is_wanted and not process_at(client.control_socket)
 
 
 def needs_restart(client: DataDir) -> bool:

@@ -6,10 +6,23 @@ from collections.abc import Iterator
 
 import click
 
-from assent._device.service_settings import RESTART_ADVICE, Receiver, ServiceSettings, configure_service
+from assent._client.records import wallets_of_client
+from assent._device.service_settings import (
+    PUBLIC_STOPPED,
+    RESTART_ADVICE,
+    START_ADVICE,
+    Receiver,
+    ServiceSettings,
+    configure_service,
+    is_public_stopped,
+)
 from assent.cli.call import Call, common
 from assent.events import Level
 from chain.connector import join_address
+from cluster.errors import ClusterError, ConfigError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
+from policy.profile.wording import duration
 
 __all__ = ["configure"]
 
@@ -40,7 +53,11 @@ def configure(call: Call, **changes: str | None) -> None:
       assent service configure --webhook https://shop.example/hooks
       assent service configure
     """
-    settings = configure_service(call.locate("client"), **changes)
+    settings = configure_service(client := call.locate("client"), **changes)
+    if fault := _wallet_fault(client, settings):
+        if all(change is None for change in changes.values()):
+            raise fault
+        call.output.talk(str(fault), Level.WARNING)
     call.output.give(settings, "\n".join(_lines(settings)))
     if settings.secret is not None:
         call.output.talk("give this secret to the receiver; from now on it is only in the file")
@@ -48,6 +65,20 @@ def configure(call: Call, **changes: str | None) -> None:
         call.output.talk(
             f"the running wallet service still has its old settings; {RESTART_ADVICE}", Level.WARNING
         )
+    elif is_public_stopped(client):
+        call.output.talk(f"{PUBLIC_STOPPED}; {START_ADVICE}")
+
+
+def _wallet_fault(client: DataDir, settings: ServiceSettings) -> ConfigError | None:
+    if (public := settings.public) and (public.paywall or public.addresses):
+        from assent._client.channels.host_link import channel_wallet
+
+        try:
+            with opened(client, "client") as party:
+                channel_wallet(wallets_of_client(party), public.wallet)
+        except ClusterError as error:
+            return ConfigError(f"{settings.file}: public.wallet: {error}", code=error.code)
+    return None
 
 
 def _lines(settings: ServiceSettings) -> Iterator[str]:
@@ -56,7 +87,7 @@ def _lines(settings: ServiceSettings) -> Iterator[str]:
     if public := settings.public:
         yield f"public listener: {join_address(public.host, public.port)}, behind {public.url}"
         for price in public.paywall:
-            yield f"paywall {price.path}: {price.sats:,} sat for a pass of {price.pass_s:,} s"
+            yield f"paywall {price.path}: {price.sats:,} sat for a pass of {duration(1000 * price.pass_s)}"
         for address in public.addresses:
             yield f"address {address.name}@{public.domain}: {address.min_sats:,} to {address.max_sats:,} sat"
     yield f"batches: every {settings.batch_every_s} s, of up to {settings.batch_size} outputs"

@@ -224,6 +224,13 @@ def _limits(daily: str | None, max_fee: str | None, *, nwc: bool) -> AppLimits:
 
 def _connect(call: Call, order: TokenOrder, limits: AppLimits) -> None:
     from assent._client.channels.apps import check_app
+    from assent._device.service_settings import (
+        PUBLIC_STOPPED,
+        RESTART_ADVICE,
+        START_ADVICE,
+        is_public_stopped,
+        needs_restart,
+    )
 
     def check(party: Party) -> None:
         check_app(party, order, limits)
@@ -237,6 +244,10 @@ def _connect(call: Call, order: TokenOrder, limits: AppLimits) -> None:
         call.output.talk(facts["qr"])
     call.output.talk("\n".join(_advice(info)))
     call.output.give({**facts, "token": new.text, "link": new.text}, new.text)
+    if is_public_stopped(client.party.datadir):
+        call.output.talk(f"{PUBLIC_STOPPED}; {START_ADVICE}", Level.WARNING)
+    elif needs_restart(client.party.datadir):
+        call.output.talk(f"the wallet service still has its old settings; {RESTART_ADVICE}", Level.WARNING)
 
 
 def _advice(info: TokenInfo) -> Iterator[str]:

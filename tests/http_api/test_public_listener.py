@@ -9,12 +9,14 @@ from types import SimpleNamespace
 
 import pytest
 from worlds.channel_client import Purse, lay_down
+from worlds.homely import PASS
 from worlds.http_api import ApiClient, new_token
 from worlds.paywall import SETTINGS, Paywall, paywall
 from worlds.ports import free_port
 
 from assent._client.channels.news_line import news_line
 from assent._client.service_config import service_file
+from assent._device.doctor import ProblemCode, find_problems
 from assent._device.monitoring.service_status import StoppedPart
 from assent.events import ignore
 from assent.http.routes import ROUTES
@@ -134,6 +136,44 @@ def test_configure_turns_the_listener_on_and_keeps_its_routes(purse):
     write_private(service_file(purse.datadir), SETTINGS.encode())
     assert purse.printed(*configure, "https://shop.example").splitlines()[2:5] == [
         "public listener: 127.0.0.1:8734, behind https://shop.example",
-        "paywall /paid: 100 sat for a pass of 3,600 s",
+        "paywall /paid: 100 sat for a pass of 1h",
         "address tips@shop.example: 100 to 1,000,000 sat",
     ]
+
+
+@pytest.mark.parametrize("wallet", ["vault", "typo"])
+def test_configure_finds_a_wallet_that_cannot_sell(purse, wallet):
+    write_private(service_file(purse.datadir), f"{SETTINGS}  wallet: {wallet}\n".encode())
+    for change, code in (((), 3), (("--batch-every", "5s"), 0)):
+        purse.printed("service", "configure", *change, fails=code)
+        assert "public.wallet" in purse.said and wallet in purse.said
+
+
+@pytest.mark.parametrize("settings", [SETTINGS, "http: true"])
+def test_doctor_reports_a_stopped_service_that_should_be_public(purse, settings):
+    write_private(service_file(purse.datadir), settings.encode())
+    codes = [problem.code for problem in find_problems(purse.datadir, ignore)]
+    assert (ProblemCode.SERVICE_STOPPED in codes) == (settings == SETTINGS)
+
+
+@pytest.mark.parametrize("words", [("service", "configure"), ("token", "create", "app", "--nwc", *PASS)])
+def test_commands_say_that_the_service_must_be_started(purse, words):
+    write_private(service_file(purse.datadir), SETTINGS.encode())
+    purse.printed(*words)
+    assert "assent service run" in purse.said
+
+
+def test_a_daily_sum_must_cover_the_smallest_payment(purse):
+    write_private(service_file(purse.datadir), SETTINGS.encode())
+    create = "token", "create", "--nwc", "--scope", "pay", *PASS, "--daily"
+    purse(*create, "5sat", "a", fails=2)
+    purse(*create, "6sat", "b")
+    purse(*create, "1sat", "--max-fee", "0", "c")
+
+
+def test_a_new_link_warns_of_a_service_with_old_settings(purse, monkeypatch):
+    monkeypatch.setattr("assent._device.service_settings.process_at", lambda _: 1)
+    monkeypatch.setattr("assent._device.service_settings.needs_restart", lambda _: True)
+    write_private(service_file(purse.datadir), SETTINGS.encode())
+    purse.printed("token", "create", "app", "--nwc", *PASS)
+    assert "restart it" in purse.said

@@ -25,7 +25,9 @@ def check_app(party: Party, order: TokenOrder, limits: AppLimits) -> tuple[Token
         raise UsageError("a connection gets no metrics or addresses; use a plain token", code="invalid-scope")
     if Scope.PAY not in order.scopes and limits != AppLimits():
         raise UsageError("a daily sum or a fee cap needs the scope pay; add that scope", code="invalid-scope")
-    for name, sats, least in (("daily sum", limits.daily_sats, 1), ("fee cap", limits.max_fee_sats, 0)):
+    least_cap_sats = 5 if limits.max_fee_sats is None else min(5, limits.max_fee_sats)
+    bounds = ("fee cap", limits.max_fee_sats, 0), ("daily sum", limits.daily_sats, 1 + least_cap_sats)
+    for name, sats, least in bounds:
         if sats is not None and not least <= sats <= MAX_MONEY_SATS:
             raise UsageError(
                 f"the {name} must be from {least} sat to 21 million BTC", code="invalid-token-limit"

@@ -60,6 +60,9 @@ def test_the_help_command_prints_what_the_option_prints(words, capsys):
     [
         (["blance"], "`assent balance`"),
         (["send"], "`assent pay`"),
+        (["who-can"], "`assent policy who-can`"),
+        (["nwc"], "`assent token create --nwc`"),
+        (["paywall"], "`assent pages sell-a-page`"),
         (["PAY"], "`assent pay`"),
         (["help", "histroy"], "`assent history`"),
         (["policy", "alow"], "; did you mean `assent policy allow`"),
@@ -96,7 +99,7 @@ def test_the_help_of_pay_says_when_a_repeat_pays_again(capsys):
 
 
 def test_a_synonym_names_a_command_and_hides_none():
-    assert set(SYNONYMS.values()) <= {*COMMANDS, "--version"}
+    assert {line.split()[0] for line in SYNONYMS.values()} <= {*COMMANDS, "--version"}
     assert not set(SYNONYMS) & set(COMMANDS)
 
 
