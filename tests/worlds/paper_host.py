@@ -48,7 +48,7 @@ class PaperHost:
         self.host, self.addressee = roster.coordinators[0], None
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         client.book = SimpleNamespace(hosts={})
-        client.payees = SimpleNamespace(carriers=())
+        client.payees = SimpleNamespace(carriers={})
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
         patch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
