@@ -270,7 +270,7 @@ export default {
   "desk.kind.channel-fee": "Cost of closing a channel",
   "desk.kind.channel-gain": "Gained in closing a channel",
   "desk.kind.push": "Given at a channel’s opening",
-  "desk.kind.unexplained": "Unexplained change in channels",
+  "desk.kind.unexplained": "Channel activity not recorded on this device",
   "desk.kind.refund": "Lightning refund",
   "desk.kind.consolidate": "Coins merged",
   "desk.kind.rescue": "Emergency transfer",
