@@ -15,8 +15,10 @@ from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import news_line
 from assent._client.payment_state.channel_history import lightning_history
 from assent._client.service_config import read_service_config
+from assent.cli.call import Call
 from assent.cli.member import new_words
 from assent.service.channels import ChannelWorker
+from cluster.errors import UsageError
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 
@@ -94,6 +96,16 @@ def test_commands_fetch_receipts_without_the_service(purse, command):
     with purse.opened() as (_, wallet):
         assert [it.payment_hash for it in lightning_history(wallet.ledger)] == [sold]
         assert not missing_msat(wallet)
+
+
+@pytest.mark.parametrize("is_public", [False, True])
+def test_only_public_routes_make_a_listing_ask_for_the_passphrase(purse, monkeypatch, is_public):
+    if is_public:
+        configure(purse)
+    monkeypatch.setattr(Call, "unlock", unlock := Mock(side_effect=UsageError("no terminal")))
+    for words in (("export", *CHANNELS), ("invoice", "list")):
+        purse.printed(*words)
+    assert unlock.call_count == 2 * is_public
 
 
 def test_an_export_goes_on_without_the_host(purse):

@@ -2,8 +2,9 @@
 
 import json
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 import yaml
@@ -15,6 +16,7 @@ from worlds.channels import book_file
 from worlds.forwarding import send_terms
 
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host import book_space, closing
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace
 from cluster.features.channels.protocol.host_requests import SetAddress
@@ -25,6 +27,7 @@ from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
 from curve import Point, SecretScalar
 from frost.locks import make_lock
+from lightning.log.steps import Open
 from lightning.preimages import InvoiceLock, invoice_label
 from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
@@ -146,6 +149,29 @@ def test_its_books_give_way_only_to_those_of_a_dealer(site, monkeypatch, lacking
     assert {in_use, owners} < site.books.keys()
 
 
+@pytest.mark.parametrize("doubt", ["is_current", "may_be_behind", "reserved", "pending"])
+def test_no_book_gives_way_that_a_channel_may_need(site, monkeypatch, doubt):
+    parts = site.hosted().parts
+    site.wait(lambda: parts.members.dealers() == (site.key("laptop"),))
+    assert site.deal(1, "client") is None
+    [book] = parts.unused_books()
+    proposal = replace(site.channel.proposal, book=book)
+    monkeypatch.setattr(book_space, "MAX_BOOKS", 1)
+    make_space = partial(
+        book_space.make_space, parts, site.key("laptop"), lambda: book_space.check_place(parts)
+    )
+    with {
+        "is_current": patch.object(type(parts.log), "is_current", False),
+        "may_be_behind": patch.object(type(parts.log), "may_be_behind", True),
+        "reserved": patch.dict(parts.proposals, {fresh(): proposal}),
+        "pending": patch.object(parts.records, "pending", Mock(steps=[Mock(Open, proposal=proposal)])),
+    }[doubt]:
+        make_space()
+        assert book_space.shown_books(parts) == (book,)
+    make_space()
+    assert not parts.unused_books()
+
+
 @pytest.mark.parametrize("force", [False, True])
 def test_its_refused_close_leaves_the_owners_waiting_and_only_it_is_told(site, force):
     site.is_peer_up = False
@@ -163,19 +189,68 @@ def test_its_refused_close_leaves_the_owners_waiting_and_only_it_is_told(site, f
 
 @pytest.mark.parametrize("force", [False, True])
 def test_its_closes_before_and_after_the_owners_block_nothing(site, force):
-    for name in site.node_names:
-        site.stop(name)
-    site.close(force=True)
-    with site.as_owner():
-        assert site.close(force=force).refused is None
-    site.close(force=force)
-    for name in (HOST, *site.node_names):
-        site.restart(name)
+    with members_stopped(site):
+        site.close(force=True)
+        with site.as_owner():
+            assert site.close(force=force).refused is None
+        site.close(force=force)
     for turn in range(200):
         site.close(force=bool(turn % 2))
         if site.run(lambda: site.blocks.mempool, ms=250):
             break
     assert site.blocks.mempool and site.shown().phase is (Phase.FORCE_CLOSING if force else Phase.CLOSING)
+
+
+@contextmanager
+def members_stopped(site):
+    for name in site.node_names:
+        site.stop(name)
+    yield
+    for name in (HOST, *site.node_names):
+        site.restart(name)
+
+
+@pytest.mark.parametrize("force", [False, True])
+def test_no_mutual_close_is_promised_to_an_owner_whose_forced_one_waits(site, force):
+    with members_stopped(site):
+        site.close(force=force)
+        with site.as_owner():
+            assert site.close(force=True).refused is None
+            assert site.close().refused
+
+
+def test_an_owner_is_not_told_the_refusal_of_a_request_that_it_has_replaced(site):
+    site.is_peer_up = False
+    with members_stopped(site):
+        with site.as_owner():
+            assert site.close(fee_sats=250_000).refused is None
+        site.close()
+        with site.as_owner():
+            site.close()
+    with site.as_owner():
+        assert "policy-" not in str(site.wait_for(Phase.CLOSING).trouble)
+
+
+def test_its_refusal_is_not_told_to_an_owner_who_awaits_the_peers_offer(site, monkeypatch):
+    monkeypatch.setattr(closing, "is_left_to_peer", lambda *_: True)
+    monkeypatch.setattr(closing, "take_offer", lambda *_: ())
+    with site.as_owner():
+        site.close()
+        site.wait_for(lambda shown: shown.phase is Phase.CLOSING and shown.close is None)
+    site.close()
+    site.wait_for(lambda shown: tags.CLIENT in str(shown.trouble))
+    with site.as_owner():
+        assert tags.CLIENT not in str(site.shown().trouble)
+
+
+def test_the_expiry_of_a_request_for_a_higher_fee_outlasts_a_restart(site):
+    with site.as_owner():
+        site.close()
+        site.wait(lambda: site.blocks.mempool)
+        with members_stopped(site), patch("worlds.channels.DAY_MS", 5_000):
+            site.close(fee_sats=800)
+            site.run(ms=7_000)
+        site.wait_for(lambda shown: "expired" in str(shown.trouble), ms=10_000)
 
 
 def test_a_padded_request_to_close_is_not_stored(site):

@@ -32,7 +32,7 @@ def exit_due(hosted: Hosted) -> Action | None:
     height, reports = hosted.wallet.records.state.height, hosted.wallet.members.reports().values()
     # A member that is behind may see an HTLC as overdue that was settled while it slept. It is caught up first.
     is_awaited = any(hosted.id in report.exiting and report.height >= height for report in reports)
-    asked = [each for each in note.closes if each.is_forced or each is note.forcing]
+    asked = note.forced_closes
     if not (asked or is_awaited) or _awaits_peer(hosted):
         return None
     return partial(rival_closes.try_each, hosted, asked, _exit) if asked else partial(_exit, hosted, None)

@@ -116,6 +116,11 @@ class Note(Value, frozen=True, tag="note"):
         """All requests to close that wait."""
         return (*filter(None, (self.closing, self.forcing)), *self.rivals)
 
+    @property
+    def forced_closes(self) -> list[Closing]:
+        """Those of them that ask to close by force."""
+        return [each for each in self.closes if each.is_forced or each is self.forcing]
+
 
 class PeerAhead(Value, frozen=True):
     """The peer claimed a later state while our newest commitment was `of_number`. `proof` is its best so far."""

@@ -171,9 +171,7 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
         return
     if hosted.logged is None or not hosted.logged.ours:
         raise _wrong_phase(hosted, "holds no coins to close")
-    if (
-        len(message.signed.letter) > _MAX_CLOSE_BYTES
-    ):  # it is stored, and sent on, with those of other clients
+    if len(message.signed.letter) > _MAX_CLOSE_BYTES:  # it is stored with those of other clients
         raise Refusal(Trouble.BAD_REQUEST, f"the request is longer than {_MAX_CLOSE_BYTES:,} bytes")
     check_current(hosted)
     request = Closing(message.signed, header.expires_at_ms, asked.fee_sats)
@@ -183,7 +181,7 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
     hosted.close.refusals.pop(header.sender, None)
     if asked.force or not note.mutual_tx or asked.fee_sats > note.paid_sats:
         changes = rival_closes.stored_with(note, request, force=asked.force)
-        if "closing" in changes:
+        if changes.get("closing"):
             hosted.close.unanswered = 0
         hosted.amend(close_requests=requests, trouble=None, **changes)
 
@@ -207,9 +205,11 @@ def check_address(text: str) -> None:
 
 def _check_mutual(hosted: Hosted, fee_sats: int, client: bytes) -> None:
     check_host(hosted.wallet)
-    channel, forcing = hosted.channel, hosted.note.forcing
-    may_be_refused = forcing is not None and forcing.client != client
-    if channel.stage is not Stage.FUNDED or (hosted.is_exiting and not may_be_refused):
+    channel, wallet = hosted.channel, hosted.wallet
+    # Another client's forced close is no obstacle until members agree to it.
+    has_forced = any(each.client == client for each in hosted.note.forced_closes)
+    is_agreed = hosted.note.exit_tx or wallet.members.exiting(hosted.id) > wallet.group.f
+    if channel.stage is not Stage.FUNDED or has_forced or is_agreed:
         raise _wrong_phase(hosted, f"cannot be closed together with the peer; wait, or close it {WITH_FORCE}")
     most_sats = payable_sats(channel)
     if fee_sats > most_sats and not is_left_to_peer(channel, fee_sats):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.records import Closing, Note
-from cluster.features.channels.host.troubles import shown
+from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.requests import HostedChannel, Phase
 from lightning.values import Refusal
 
@@ -24,9 +24,12 @@ def is_contested(note: Note, client: bytes) -> bool:
 def stored_with(note: Note, request: Closing, *, force: bool) -> dict[str, object]:
     """Return the changes to a note that store a request in place of its client's last of that kind."""
     rivals = tuple(it for it in note.rivals if (it.client, it.is_forced) != (request.client, force))
-    if is_contested(note, request.client):
-        return {"rivals": (*rivals, replace(request, is_forced=force))}
-    return {"rivals": rivals, "forcing" if force else "closing": request}
+    if not is_contested(note, request.client):
+        return {"rivals": rivals, "forcing" if force else "closing": request}
+    changes: dict[str, object] = {"rivals": (*rivals, replace(request, is_forced=force))}
+    if not force and (last := note.closing) and last.client == request.client and not last.is_approved:
+        changes["closing"] = None  # its refusal would be taken for that of the new request
+    return changes
 
 
 def drop(hosted: Hosted, request: Closing, why: Refusal) -> None:
@@ -34,7 +37,7 @@ def drop(hosted: Hosted, request: Closing, why: Refusal) -> None:
     note = hosted.note
     if request not in note.closes:
         return
-    if is_contested(note, request.client) or note.mutual_tx:
+    if is_contested(note, request.client) or (note.is_shut_down and why.tag != Trouble.EXPIRED):
         hosted.close.refusals[request.client] = shown(why), hosted.wallet.context.now_ms + _SHOWN_MS
     else:
         hosted.amend(trouble=shown(why))
