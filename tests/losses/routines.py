@@ -41,7 +41,11 @@ def request_payment(owners: Owners) -> None:
 
 
 def await_question(owners: Owners, name: str, request_id: str) -> None:
-    owners.until(lambda: request_id in str(owners.types("pending", name)), f"{name}'s owner is asked")
+    def is_asked() -> bool:
+        listed = str(owners.types("pending", name))
+        return request_id in listed and "rollback-unproven" not in listed  # a node waits 2 s after its start
+
+    owners.until(is_asked, f"{name}'s owner is asked")
 
 
 def pay(owners: Owners) -> None:
