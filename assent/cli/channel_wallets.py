@@ -12,7 +12,6 @@ from assent._client.holdings import Balance, balance
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import Level, ignore
@@ -89,6 +88,7 @@ def fetch_public_receipts(call: Call, synced: SyncedWallet) -> None:
     if (party := synced.ledger.party) is None or not is_channel_wallet(synced.known.wallet.charter):
         return
     from assent._client.channels.invoices.invoices import may_be_unfetched, refresh_invoices
+    from assent._client.session import ClientSession
 
     if may_be_unfetched(synced):
         try:
