@@ -13,7 +13,6 @@ from assent._client import holdings
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.books.export import csv_lines
 from assent._client.channels import overview as channel_overview
-from assent._client.channels.apps import check_app
 from assent._client.channels.invoices import invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.payments.choosing import Via, paying_wallet
@@ -264,6 +263,8 @@ class Wallet(WalletAccess):
         life_s: int | None = None,
     ) -> str:
         """Return a new secret link to this wallet, as `assent token create --nwc`. This needs the passphrase."""
+        from assent._client.channels.apps import check_app
+
         check_type(int, optional=True, daily_sats=daily_sats, max_fee_sats=max_fee_sats, life_s=life_s)
         check_type(str, name=name)
         allowed = parse_scopes([scopes] if isinstance(scopes, str) else map(str, scopes))
