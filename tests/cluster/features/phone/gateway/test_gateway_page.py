@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import hashlib
 import http.client
@@ -13,7 +14,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from websockets.sync.client import connect
+from websockets.asyncio.client import connect
 from worlds.certificates import certificate
 from worlds.codes import has_code
 from worlds.waiting import PATIENCE_S
@@ -145,6 +146,12 @@ def shown_by(port: int) -> str:
     return ssl.get_server_certificate(("localhost", port), timeout=PATIENCE_S).strip()
 
 
+async def first_message(port: int, trust: ssl.SSLContext):
+    """The threaded client can lose its request if its other thread is reading a TLS 1.3 session ticket."""
+    async with connect(f"wss://localhost:{port}/letters", ssl=trust, open_timeout=PATIENCE_S) as line:
+        return await line.recv()
+
+
 def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
     file = certificate(tmp_path, "localhost")
     tls, first = Tls(file, file), file.read_text()
@@ -154,8 +161,7 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
 
     with GatewayServer("127.0.0.1", 0, handlers={"/letters": hello}, get=Page(page).get, tls=tls) as gateway:
         trust = ssl.create_default_context(cafile=str(file))
-        with connect(f"wss://localhost:{gateway.port}/letters", ssl=trust) as line:
-            assert line.recv() == b"hello"
+        assert asyncio.run(first_message(gateway.port, trust)) == b"hello"
         assert (
             got(
                 http.client.HTTPSConnection("localhost", gateway.port, context=trust, timeout=PATIENCE_S), "/"
