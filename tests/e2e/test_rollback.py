@@ -9,6 +9,7 @@ from typing import cast
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+from worlds.damage import altered
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -128,7 +129,7 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
     assert kept["seen_by"] == "the anchor"
     assert cast("int", kept["records_seen"]) >= newest
     cluster.stop("home")
-    anchor.write_bytes(anchor.read_bytes()[:-1] + b"\0")
+    anchor.write_bytes(altered(anchor.read_bytes(), -1))
     (tmp_path / "other").mkdir()
     put_back(cluster, "home", tmp_path / "saved")
     cluster.start("home")

@@ -1,8 +1,9 @@
 """Attacks on FROST that no vector covers: faults during signing, and secrets retained by exceptions."""
 
 import pytest
-from signers.dkg_runs import Run, altered, draw
+from signers.dkg_runs import Run, draw
 from signers.frost_dealer import deal
+from worlds.damage import altered
 
 import frost
 from curve import Point, Scalar, SecretScalar

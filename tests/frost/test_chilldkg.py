@@ -7,7 +7,8 @@ from itertools import combinations
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from signers.dkg_runs import Run, altered, draw
+from signers.dkg_runs import Run, draw
+from worlds.damage import altered
 
 import frost
 from curve import N, Point, Scalar, SecretScalar, schnorr_verify, tagged_hash

@@ -4,7 +4,8 @@ import copy
 import pickle
 
 import pytest
-from signers.dkg_runs import Run, altered, draw
+from signers.dkg_runs import Run, draw
+from worlds.damage import altered
 
 import frost
 from frost.dkg_messages import ParticipantMsg1

@@ -67,8 +67,3 @@ class Finished:
     cmsg1: bytes
     pmsgs2: list[bytes]
     cmsg2: bytes
-
-
-def altered(data: bytes, position: int, mask: int = 1) -> bytes:
-    """Return the bytes with one of them changed."""
-    return data[:position] + bytes([data[position] ^ mask]) + data[position + 1 :]

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, THEIR_DELAY, Parties, Watcher, Watchers
+from worlds.damage import altered
 
 from cluster.features.channels.protocol.orders import NONCES_GONE, NOT_READY, Done, Publish
 from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces, SignClaim
@@ -226,7 +227,7 @@ def test_a_claim_is_stored_only_as_the_member_builds_it(world):
     for tx in (
         claim.witnessed(()),
         claim.witnessed((bytes(64), *proof)),
-        claim.witnessed((signature, proof[0], proof[1][:-1] + b"x")),
+        claim.witnessed((signature, proof[0], altered(proof[1], -1))),
         replace(claim, outputs=(Output(claim.outputs[0].sats, PEER_SCRIPT),)),
         replace(claim, outputs=(Output(10**9, world.parties.wallet_script),)),
     ):

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
+from worlds.damage import altered
 from worlds.evil_http import evil_http
 from worlds.mirrored import SEALER, WRITER, copied, put_back, records, write
 from worlds.state_stores import KINDS, vss_client
@@ -380,7 +381,7 @@ def test_a_store_that_goes_bad_stops_the_mirror_and_not_the_node(place: Place, n
     harm = {
         "store-stale": early,
         "store-empty": {},
-        "store-damaged": {**early, head: type(kept)(head, 1, kept.value[:-1] + b"!")},
+        "store-damaged": {**early, head: type(kept)(head, 1, altered(kept.value, -1))},
         "store-swapped": {
             **early,
             head: type(kept)(head, 1, other.seal(HEAD_ROLE, 0, b"", os.urandom(24)).value),

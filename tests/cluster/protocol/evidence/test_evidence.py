@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from worlds.damage import altered
 from worlds.evil import resigned
 from worlds.misdeeds import OBSTRUCTIVE, Bad, foreign_nonces, lies, rubbish_nonces
 from worlds.spends import payment
@@ -282,7 +283,7 @@ def test_another_wallet_roster_or_charter_is_no_proof(other: Trial, honest: Tria
         replace(backup, charter=b""),
         replace(backup, roster=b""),
         replace(backup, recovery_data=backup.recovery_data[:-1]),
-        replace(backup, recovery_data=backup.recovery_data[:50] + b"\x00" + backup.recovery_data[51:]),
+        replace(backup, recovery_data=altered(backup.recovery_data, 50)),
     )
     for one in wrong:
         assert convicts(replace(evidence, wallet=one)) == ""

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from worlds.damage import altered
 from worlds.world import TestIdentity, World
 
 from cluster.protocol.messages.codec import (
@@ -269,6 +270,6 @@ def test_a_check_that_is_remembered_is_of_exactly_these_bytes(size: int) -> None
     for _ in range(2):
         assert verify_signature(identity.public, message, signature)
         assert not verify_signature(identity.public, message[:-1] + b"\1", signature)
-        assert not verify_signature(identity.public, message, signature[:-1] + b"\0")
+        assert not verify_signature(identity.public, message, altered(signature, -1))
         assert not verify_signature(TestIdentity("m").public, message, signature)
         assert verify_signature(identity.public, message, signature)

@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable, Sequence
 
 import pytest
+from worlds.damage import altered
 from worlds.evil import EvilCoordinator
 from worlds.older_disks import (
     MINUTE_MS,
@@ -282,7 +283,7 @@ def test_a_forged_statement_puts_nobody_into_quarantine() -> None:
     others = [message.signed for message in said if message.header.kind is Kind.HEARTBEAT][-1]
     liar.send("node1", others)
     liar.send("node1", SignedMessage(liar.own.letter, others.signature))
-    liar.send("node1", SignedMessage(liar.own.letter[:-1] + b"\x01", liar.own.signature))
+    liar.send("node1", SignedMessage(altered(liar.own.letter, -1), liar.own.signature))
     assert quarantine(liar.world) is None
     assert not liar.settled
     assert liar.complaints >= {"head-stranger", "letter-signature"}
