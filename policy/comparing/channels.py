@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence, Set
+from typing import TypeVar
 
 from policy.profile.channels import Accept, ChannelRule, total_cap
+from policy.profile.routing import ForwardRule, LoopOutRule, forward_rules, loop_out_rules
 from taproot import Network
+
+R = TypeVar("R")
 
 
 def at_least_as_strict_on_channels(
@@ -21,18 +25,53 @@ def at_least_as_strict_on_channels(
     new_cap, old_cap = total_cap(new, network), total_cap(old, network)
     if old_cap is not None and (new_cap is None or new_cap > old_cap):
         return False
-    return all(any(keeps(mine, theirs) for mine in new) for theirs in old for keeps in _PARTS)
+    return (
+        _keeps(new, old, _PARTS)
+        and _keeps(forward_rules(new), forward_rules(old), _FORWARD_PARTS)
+        and _keeps(loop_out_rules(new), loop_out_rules(old), _LOOP_OUT_PARTS)
+    )
+
+
+def _keeps(new: Sequence[R], old: Sequence[R], parts: Sequence[Callable[[R, R], bool]]) -> bool:
+    """Return True if some new rule keeps each part of each old one. No rules allow nothing."""
+    if not new or not old:
+        return not new
+    return all(any(keeps(mine, theirs) for mine in new) for theirs in old for keeps in parts)
 
 
 def channel_change(old: ChannelRule | None, new: ChannelRule | None) -> str:
     """Return the differences between two `channels:` sections in one line."""
     if new is None:
         return "removed"
+    # These come first, because a long line may be cut.
+    routing = (
+        *_routing_changes("forward", old.forward if old else None, new.forward),
+        *_routing_changes("loop_out", old.loop_out if old else None, new.loop_out),
+    )
     if old is None:
-        return "added, with " + "; ".join(f"{key} {text}" for key, text in new.words().items())
-    before = old.words()
-    return "; ".join(
-        f"{key} {before[key]} -> {text}" for key, text in new.words().items() if text != before[key]
+        return "added, with " + "; ".join((*routing, *(f"{key} {text}" for key, text in new.words().items())))
+    return "; ".join((*routing, *_changes(old.words(), new.words())))
+
+
+def _changes(old: dict[str, str], new: dict[str, str]) -> Iterator[str]:
+    return (f"{key} {old[key]} -> {text}" for key, text in new.items() if text != old[key])
+
+
+def _routing_changes(
+    name: str, old: ForwardRule | LoopOutRule | None, new: ForwardRule | LoopOutRule | None
+) -> Iterator[str]:
+    if old and new:
+        yield from (f"{name}.{change}" for change in _changes(old.words(), new.words()))
+    elif new:
+        yield f"{name} turned on ({', '.join(f'{key} {text}' for key, text in new.words().items())})"
+    elif old:
+        yield f"{name} turned off"
+
+
+def _ranges_within(new: ForwardRule, old: ForwardRule) -> bool:
+    return all(
+        (before := old.range_of(channel)) is not None and before.min_sats <= least and most <= before.max_sats
+        for channel, least, most in new.channels
     )
 
 
@@ -69,4 +108,18 @@ _PARTS: tuple[Callable[[ChannelRule, ChannelRule], bool], ...] = (
     ),
     lambda new, old: new.payments.blocks <= old.payments.blocks,
     lambda new, old: new.book_bits <= old.book_bits,
+)
+
+_FORWARD_PARTS: tuple[Callable[[ForwardRule, ForwardRule], bool], ...] = (
+    _ranges_within,
+    lambda new, old: new.open_sats <= old.open_sats,
+    # We earn this fee, so a lower one allows more.
+    lambda new, old: new.fee_sats >= old.fee_sats and new.fee_share >= old.fee_share,
+)
+
+_LOOP_OUT_PARTS: tuple[Callable[[LoopOutRule, LoopOutRule], bool], ...] = (
+    lambda new, old: new.providers <= old.providers,
+    lambda new, old: new.open_sats <= old.open_sats,
+    lambda new, old: new.fee_sats <= old.fee_sats and new.fee_share <= old.fee_share,
+    lambda new, old: new.fees_sats <= old.fees_sats and new.fees_window_ms >= old.fees_window_ms,
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from policy.profile.routing import ForwardRule, LoopOutRule
 from policy.profile.values import Plain
 from policy.profile.wording import duration, rate, sats, share
 from taproot import Network
@@ -80,6 +81,8 @@ class ChannelRule:
     total_sats: int | None = None
     line: int = field(default=0, compare=False)
     book_bits: int = BOOK_BITS
+    forward: ForwardRule | None = None
+    loop_out: LoopOutRule | None = None
 
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest. Later keys enter it only if they are set."""
@@ -97,10 +100,11 @@ class ChannelRule:
             *(() if limits == PaymentLimits() else ((limits.fee_sats, limits.fee_share, limits.blocks),)),
             *(() if self.total_sats is None else (("total", self.total_sats),)),
             *(() if self.book_bits == BOOK_BITS else (("book_bits", self.book_bits),)),
+            *(rule.plain() for rule in (self.forward, self.loop_out) if rule is not None),
         )
 
     def words(self) -> dict[str, str]:
-        """Return the value of each key of the section, as text."""
+        """Return the value of each key of the section but `forward` and `loop_out`, as text."""
         return {
             "dealers": ", ".join(f"{name} up to {sats(cap)}" for name, cap in self.dealers),
             "max": sats(self.max_sats),
