@@ -34,6 +34,10 @@ class Provider(ThreadingHTTPServer):
         self.lie, self.answer = {}, lambda offer: (201, json.dumps(offer).encode())
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
+    def posted(self, path, asked):
+        is_swap = (path, asked["from"], asked["to"]) == ("/v2/swap/submarine", "BTC", "BTC")
+        return self.answer(self.offer(asked)) if is_swap else (404, b"")
+
     def offer(self, asked):
         invoice, key = Bolt11Invoice.from_invoice(asked["invoice"]), PROVIDER.public_key.format()
         terms = {
@@ -87,8 +91,7 @@ class Provider(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        is_swap = (self.path, asked["from"], asked["to"]) == ("/v2/swap/submarine", "BTC", "BTC")
-        self._reply(*(self.server.answer(self.server.offer(asked)) if is_swap else (404, b"")))
+        self._reply(*self.server.posted(self.path, asked))
 
     def do_GET(self):
         self.server.asked.append(self.path)
