@@ -86,11 +86,11 @@ class Leaf:
             parts = [b"\x20", keys[0], bytes([_CHECKSIG])]
             for key in keys[1:]:
                 parts += [b"\x20", key, bytes([_CHECKSIGADD])]
-            parts += [_push_number(self.needed), bytes([_NUMEQUALVERIFY if timed else _NUMEQUAL])]
+            parts += [push_number(self.needed), bytes([_NUMEQUALVERIFY if timed else _NUMEQUAL])]
         if self.older:
-            parts += [_push_number(self.older), bytes([_CSV])]
+            parts += [push_number(self.older), bytes([_CSV])]
         if self.after:
-            parts += [_push_number(self.after), bytes([_CLTV])]
+            parts += [push_number(self.after), bytes([_CLTV])]
         return b"".join(parts)
 
     def miniscript(self, network: Network, *, origin: bool = True, branch: int | None = None) -> str:
@@ -124,7 +124,7 @@ def leaf_hash(script: bytes) -> bytes:
     return tagged_hash("TapLeaf", bytes([LEAF_VERSION]), sized(script))
 
 
-def _push_number(value: int) -> bytes:
+def push_number(value: int) -> bytes:
     """Return the minimal script push of a positive number (BIP 62)."""
     if value <= 16:
         return bytes([0x50 + value])

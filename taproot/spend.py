@@ -100,6 +100,24 @@ class Invoice(Struct, frozen=True):
         return f"offer:{self.offer_id.hex()}" if self.offer_id else f"node:{self.payee.hex()}"
 
 
+class LoopTerms(Struct, frozen=True):
+    """A loop out's terms: the provider locks `sats` for `claim_key`, and may take them back from block `timeout`.
+
+    Both keys have 33 bytes. `claim_fee_sats` is the mining fee that the client expects to pay for its claim.
+    """
+
+    provider_key: bytes
+    claim_key: bytes
+    timeout: int
+    sats: int
+    claim_fee_sats: int
+
+    @property
+    def owed_sats(self) -> int:
+        """What must come back to the wallet. The rest of the payment is the cost."""
+        return self.sats - self.claim_fee_sats
+
+
 class ChannelPayment(Struct, frozen=True):
     """An invoice to pay through channels, the most that routing may cost, and when its HTLCs expire at the latest.
 
@@ -110,6 +128,9 @@ class ChannelPayment(Struct, frozen=True):
     max_fee_msat: int
     last_block: int
     last_height: int
+    loop: LoopTerms | None = None
+    channel: bytes | None = None
+    """The channel that the host is asked to use. Members do not check it."""
 
 
 class Swap(Struct, frozen=True):

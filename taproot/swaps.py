@@ -73,8 +73,6 @@ def check_swappable(invoice: Invoice) -> None:
 
 def lockup_of(swap: Swap, wallet: PublicWallet) -> Lockup:
     """Build the Taproot output that holds the coins of `swap`. Raise NotProven if the swap's terms are invalid."""
-    from btclib.hashes import ripemd160
-
     check_swappable(swap.invoice)
     if not 0 < swap.timeout < AFTER_IS_TIME or not 0 <= swap.index < HARDENED:
         raise NotProven(
@@ -85,23 +83,31 @@ def lockup_of(swap: Swap, wallet: PublicWallet) -> Lockup:
     except ValueError:
         raise NotProven("swap-claim", "the provider's public key is invalid") from None
     refund = Leaf("refund", (_key(wallet),), after=swap.timeout).at(WalletPath(0, swap.index))
-    hashed = ripemd160(swap.invoice.payment_hash)
-    claim = _SIZED * swap.is_sized + b"\xa9\x14" + hashed + b"\x88\x20" + provider.xonly() + b"\xac"
     internal = (
         KeyAggregate.of([provider, refund.points[0]]).point if swap.is_joint else Point.from_xonly(NO_SECRET)
     )
-    output = (
-        TweakContext.start(internal).apply(tap_tweak(internal, branch_hash(leaf_hash(claim), refund.hash))).Q
-    )
+    claim = claim_script(swap.invoice.payment_hash, provider, is_sized=swap.is_sized)
+    return lockup_with(internal, claim, refund.script, refund.tweaks[0])
+
+
+def claim_script(payment_hash: bytes, key: Point, *, is_sized: bool) -> bytes:
+    """Return the leaf by which `key` spends with the preimage."""
+    from btclib.hashes import ripemd160
+
+    return _SIZED * is_sized + b"\xa9\x14" + ripemd160(payment_hash) + b"\x88\x20" + key.xonly() + b"\xac"
+
+
+def lockup_with(internal: Point, claim: bytes, refund: bytes, tweaks: tuple[Tweak, ...] = ()) -> Lockup:
+    """Build the output with these two leaves, which have the forms above."""
+    claim_hash, refund_hash = leaf_hash(claim), leaf_hash(refund)
+    output = TweakContext.start(internal).apply(tap_tweak(internal, branch_hash(claim_hash, refund_hash))).Q
     control_prefix = bytes([LEAF_VERSION | (not output.has_even_y())]) + internal.xonly()
     return Lockup(
         output_script(output.xonly()),
         internal.xonly(),
-        TapLeaf(leaf_hash(claim), claim, control_prefix + refund.hash, (provider.xonly(),), 1),
-        TapLeaf(
-            refund.hash, refund.script, control_prefix + leaf_hash(claim), (refund.points[0].xonly(),), 1
-        ),
-        refund.tweaks[0],
+        TapLeaf(claim_hash, claim, control_prefix + refund_hash, (claim[-33:-1],), 1),
+        TapLeaf(refund_hash, refund, control_prefix + claim_hash, (refund[1:33],), 1),
+        tweaks,
     )
 
 

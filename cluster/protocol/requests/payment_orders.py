@@ -14,22 +14,25 @@ from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
-from taproot.spend import ChannelPayment, Spend, spend_of_payment
+from taproot.spend import ChannelPayment, LoopTerms, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
 """The first bytes of an order. No PSBT starts with them, so a release without channel payments refuses it."""
 
 
-class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True):
+class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """An invoice, the most that routing may cost, and the last block at which one of its HTLCs may expire.
 
     The payment may enter the wallet's channel log until that has the height `last_height`.
+    Machines before revision 9 refuse an order with `loop` or `channel`.
     """
 
     invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
     max_fee_msat: Annotated[int, Meta(ge=0, le=21 * 10**17)]
     last_block: Annotated[int, Meta(ge=0, lt=500_000_000)]
     last_height: Annotated[int, Meta(ge=0, lt=2**62)]
+    loop: LoopTerms | None = None
+    channel: Annotated[bytes, Meta(min_length=32, max_length=32)] | None = None
 
 
 def is_order(content: bytes) -> bool:
@@ -65,14 +68,20 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
     order = read_order(content)
     try:
         invoice = read_invoice(order.invoice, wallet.public.network)
+        if order.loop is not None:
+            from taproot.reverse_swaps import reverse_lockup  # imported late: few wallets loop out
+
+            reverse_lockup(order.loop, invoice.payment_hash)
     except NotProven as bad:
-        prefix = "policy-" if bad.why.code.startswith("offer-") else ""
+        prefix = "policy-" if bad.why.code.startswith(("offer-", "loop-")) else ""
         raise BadRequest(prefix + bad.why.code, bad.why.text) from None
     if invoice.text != order.invoice:
         raise BadRequest("payment-order", "an order must have its invoice in lower case and without a prefix")
     if not invoice.amount_msat:
         raise BadRequest("invoice-amount", "the invoice names no amount; ask for one that does")
-    payment = ChannelPayment(invoice, order.max_fee_msat, order.last_block, order.last_height)
+    payment = ChannelPayment(
+        invoice, order.max_fee_msat, order.last_block, order.last_height, order.loop, order.channel
+    )
     return spend_of_payment(payment), payment_spend_id(wallet.wallet_id, invoice.payment_hash)
 
 

@@ -19,6 +19,7 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
+from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.payment_orders import (
     AskLapsed,
     AskPayment,
@@ -165,6 +166,7 @@ Order = (
     | AskPayment
     | AskLapsed
     | ShowEnded
+    | ShowReturn
     | AskPreimage
     | ShowPreimage
     | ShowRevocation

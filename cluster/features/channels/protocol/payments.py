@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.types import SignedMessage
@@ -248,14 +249,18 @@ class News(Value, frozen=True):
     ] = ()
     """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
     refuses_blinded: Annotated[Refused | None, SINCE_14] = None
-    """Set while too few members read blinded invoices. They could not even state that such a request has lapsed."""
+    """Set while too few members read blinded invoices and loop outs. They could not even let such a request lapse."""
     offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
     cursors: Annotated[tuple[Cursor, Cursor] | None, SINCE_14] = None
     """In answer to `AskReceipts`, the cursor after `invoices` and that of the list's end."""
+    returned: Annotated[Verdicts, SINCE_14] = ()
+    """In answer to `ShowReturn`, the members' receipts."""
+    unreturned: Annotated[Refused | None, SINCE_14] = None
+    """Why the other members gave none."""
 
 
 class PaymentRequest(Value, frozen=True):
     """The payload of `Kind.CHANNEL_PAYMENTS`."""
 
-    asks: PaymentAsks | FetchInvoice
+    asks: PaymentAsks | FetchInvoice | ShowReturn
