@@ -9,13 +9,13 @@ from chain.source import ChainFault, ChainTx, Disagreement, MerkleProof, NoEvide
 from taproot import OutPoint
 
 
-def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
+def _merged(versions: Sequence[Sequence[ChainTx]], are_whole: Sequence[bool]) -> tuple[ChainTx, ...]:
     """Merge the transaction lists that different backends returned for one block.
 
-    The longest list, which is the full block if any backend sent it, decides the order and the witnesses.
+    A verified block decides the order and the witnesses, or else the longest list.
     """
     merged: dict[bytes, ChainTx] = {}
-    for version in sorted(versions, key=len, reverse=True):
+    for _, version in sorted(zip(are_whole, versions, strict=True), key=lambda it: (not it[0], -len(it[1]))):
         for tx in version:
             if tx.txid not in merged or not merged[tx.txid].raw:  # a pruned node has no raw transactions
                 merged[tx.txid] = tx
@@ -47,6 +47,11 @@ class CrossChecked:
     def stored_from(self) -> int:
         """The lowest height for which some backend reports more than unspent outputs."""
         return min(source.stored_from for source in self._sources)
+
+    @property
+    def checks_witnesses(self) -> bool:
+        """True if any backend does, since its witnesses replace those of the others."""
+        return any(source.checks_witnesses for source in self._sources)
 
     def follow(self) -> Tip:
         """Sync every backend, and return the newest block that all of them have reached.
@@ -95,7 +100,8 @@ class CrossChecked:
             for height, versions in self._side_by_side(scripts, first, last):
                 if disputed := self._disputed(height, versions, wanted):
                     break
-                yield height, _merged(versions)
+                are_whole = [each.checks_witnesses and each.stored_from <= height for each in self._sources]
+                yield height, _merged(versions, are_whole)
             else:
                 return
             if height == rechecked_at:

@@ -75,6 +75,8 @@ class Login:
 class Core(Server):
     """A `chain.source.Source` backed by Bitcoin Core's RPC."""
 
+    checks_witnesses = True
+
     def __init__(
         self,
         file: Path,

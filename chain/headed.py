@@ -29,6 +29,8 @@ class HeaderBackend:
     stored_from = 0
     """The lowest height for which the backend has the full block."""
 
+    checks_witnesses = False
+
     def __init__(self, file: Path, network: Network, reporter: Reporter) -> None:
         self._header_store, self._reporter = Headers(file, network), reporter
         # Only on regtest can two honest backends have nothing in common.

@@ -72,6 +72,7 @@ def subsidy_sats(network: Network, height: int) -> int:
 class Nodes(HeaderBackend):
     """A `chain.source.Source` backed by Bitcoin nodes over P2P."""
 
+    checks_witnesses = True
     scanner = "p2p"
     """The same for all peers, because `hash_at` changes if other peers have other filters."""
 

@@ -134,6 +134,10 @@ class Source(Protocol):
     def stored_from(self) -> int:
         """The lowest height whose block is not pruned. Below it, `blocks` reports only unspent outputs."""
 
+    @property
+    def checks_witnesses(self) -> bool:
+        """True if `blocks` verifies witnesses against their block's commitment, so that no preimage can be stripped."""
+
     def follow(self) -> Tip:
         """Sync headers and return the new tip."""
 

@@ -149,6 +149,8 @@ class Sight(Struct, frozen=True):
     coins: Sequence[WalletCoin] = ()
     conflicts: Mapping[bytes, int] = {}
     refused: Mapping[Outpoint, int] = {}
+    checks_witnesses: bool = False
+    """True if the traces come from whole blocks whose witness commitments were verified."""
 
     def depth(self, height: int) -> int:
         """Return the number of confirmations of the block at `height`."""

@@ -117,6 +117,26 @@ AT_THE_VERDICT = {
         "The closer can pay the fee of a mutual close, and ours is at most `close_fee`.",
         "offer a lower fee, or raise `channels.close_fee`",
     ),
+    "policy-no-routing": Rule(
+        "`forward` lists both channels of a forward, and gets its fee. A freeze, `receive_only`, a change of members, "
+        "and a suspended member or dealer stop new forwards.",
+        "change `channels.forward`, or give the payee a new route hint",
+    ),
+    "policy-routing-balance-range": Rule(
+        "Whichever forwards succeed, they take our balance in no channel below its `min` or above its `max`, and they "
+        "total at most `open`.",
+        "wait, rebalance the channel, or change `channels.forward`",
+    ),
+    "policy-routing-in-time": Rule(
+        "The member's fresh view shows both channels of a forward open, our HTLC 12 blocks or more from its expiry, "
+        "the incoming one within 2,016, and coins for every channel's exit and claims.",
+        "check the chain backend and the wallet's coins with `assent status`",
+    ),
+    "policy-routing-witnesses": Rule(
+        "A member approves a forward only if it verifies blocks' witnesses, on mainnet by a chain backend. An Electrum "
+        "server could strip the preimage.",
+        "give the member Bitcoin nodes or Bitcoin Core with `assent chain use URL --node`",
+    ),
     "policy-payment-request": Rule("A client of the roster signed this order, for this wallet.", _HOST),
     "policy-offer-issuer": Rule(
         "An offer's invoice is signed by the offer's key or, if it has none, by the last key of one of its paths.",

@@ -21,6 +21,19 @@ def test_the_witnesses_of_a_whole_block_win_over_a_servers(order):
     assert transactions[1] == tx
 
 
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_server_that_lists_the_whole_block_cannot_replace_verified_witnesses(order):
+    node, server = PaperChain(), PaperChain()
+    node.checks_witnesses = True
+    block = node.tx([], [], minted=True), node.tx([], [(SCRIPT, 1_000)])
+    node.mine(block)
+    server.mine([replace(tx, raw=b"stripped") for tx in block])
+    both = CrossChecked([node, server][::order])
+    assert list(both.blocks([SCRIPT], 1, 1)) == [(1, block)]
+    assert both.checks_witnesses
+    assert not CrossChecked([server, server]).checks_witnesses
+
+
 class Failing:
     def __init__(self, fault):
         self.fault = fault

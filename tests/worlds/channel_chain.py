@@ -147,7 +147,7 @@ class Blocks:
 
     where = scanner = "blocks"
     first = stored_from = 0
-    has_witnesses = False
+    has_witnesses = checks_witnesses = False
 
     def __init__(self, kernel=None):
         self.kernel, self.scanned, self.outputs = kernel, 0, {}

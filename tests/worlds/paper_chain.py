@@ -14,6 +14,7 @@ class PaperChain:
 
     first = stored_from = 0
     scanner = "paper"
+    checks_witnesses = False
 
     def __init__(self, seed: int = 0) -> None:
         self.draw = random.Random(seed)

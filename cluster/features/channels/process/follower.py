@@ -146,7 +146,7 @@ class ChannelFollower(Follower):
         if old and any(key not in traces and trace.watch in watches for key, trace in old.traces.items()):
             return
         feerate, conflicts = self._member.judging.exit_feerate, self._channels.conflicts()
-        sight = Sight(proven.height, feerate, traces, self._coins(proven), conflicts)
+        sight = Sight(proven.height, feerate, traces, self._coins(proven), conflicts, checks_witnesses=True)
         self._sight, self._sight_of = old if old == sight else sight, block_hash
 
     def _coins(self, proven: ProvenCoins) -> tuple[WalletCoin, ...]:

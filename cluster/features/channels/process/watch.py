@@ -208,7 +208,9 @@ class ChannelWatch:
         if version != followed.coins_version:
             followed.coins, followed.coins_version = _read_coins(followed.wallet_db, work), version
         traces, refused = followed.scan.traces(tip.height), dict(followed.refused)
-        sight = Sight(tip.height, self._feerate(source, tip), traces, *followed.coins, refused)
+        sight = Sight(
+            tip.height, self._feerate(source, tip), traces, *followed.coins, refused, source.checks_witnesses
+        )
         if followed.sight is None or followed.sight != sight:
             followed.sight = sight
         return followed.sight

@@ -142,6 +142,11 @@ class Claiming:
     def _sight(self) -> Sight | None:
         return self._own.sight
 
+    @property
+    def backend_checks_witnesses(self) -> bool:
+        """True if the member would find preimages on the chain even while its oracles are silent."""
+        return self._of_backend is not None and self._of_backend.checks_witnesses
+
     def fresh_sight(self, now: Now) -> Sight | None:
         """Return the member's view of the chain, or None if it has none, or may be missing blocks."""
         confirmed = None if self._is_chain_doubted() else self._confirmed
