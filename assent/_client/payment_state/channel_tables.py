@@ -12,6 +12,7 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.tails import INVOICE_TOKEN
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
@@ -55,6 +56,9 @@ CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
 CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watched;
 CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
 CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS loop_out (number INTEGER PRIMARY KEY, payment BLOB UNIQUE, hash BLOB UNIQUE,
+    is_open INTEGER, body BLOB, awaited TEXT DEFAULT '') STRICT;
+CREATE INDEX IF NOT EXISTS loop_out_open ON loop_out (number) WHERE is_open;
 CREATE TABLE IF NOT EXISTS receipt_list (host BLOB PRIMARY KEY, cursor BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
@@ -118,6 +122,12 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
             _index_result(db, entry, body, is_restored=is_restored)
         case ChannelAccountRecord():
             db.execute("REPLACE INTO channel_account VALUES (?, ?)", (entry.channel, body))
+        case LoopOutRecord():
+            db.execute(
+                "INSERT INTO loop_out (payment, hash, is_open, body) VALUES (?1, ?2, ?3, ?4)"
+                " ON CONFLICT (payment) DO UPDATE SET is_open = ?3, body = ?4, awaited = ''",
+                (entry.payment, entry.offer.payment_hash, not entry.ended_ms, body),
+            )
         case InvoiceRecord():
             db.execute(
                 "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",

@@ -102,7 +102,7 @@ TABLES = (
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _REBUILT = (
-    *("channel_account", "side_record", "untold_booking", "receipt_list"),
+    *("channel_account", "side_record", "untold_booking", "receipt_list", "loop_out"),
     *("app_token", "app_charge", "app_transaction"),
     *("payment_log", "payment_record", "payment_attempt", "payment_request", "payment_source"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),

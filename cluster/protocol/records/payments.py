@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.records.own import OWN_KINDS
 from cluster.protocol.records.tokens import TOKEN_KINDS
@@ -278,6 +279,7 @@ CHANNEL_KINDS: dict[str, type[Body]] = {
     "invoice": InvoiceRecord,
     "invoice-paid": InvoicePaidRecord,
     "invoice-cancelled": InvoiceCancelledRecord,
+    "loop-out": LoopOutRecord,
 }
 """The stored names of the records that only a client with a channel wallet has."""
 

@@ -1,0 +1,1 @@
+"""Loop outs: payments through a channel for which a provider returns coins on the chain."""

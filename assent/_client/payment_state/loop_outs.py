@@ -1,0 +1,48 @@
+"""Looks up a wallet's loop outs. This needs neither keys, the network nor channel code."""
+
+from __future__ import annotations
+
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.loop_outs import LoopOutRecord
+from taproot import OutPoint
+
+__all__ = ["all_loops", "is_proof_overdue", "kept_coins", "loop_of", "loop_with_hash", "open_loops"]
+
+_PROOF_MS = 7 * 86_400_000
+
+
+def loop_of(book: WalletDb, payment_id: bytes) -> LoopOutRecord | None:
+    """Return the loop out that a payment pays for, or None."""
+    return next(iter(_select(book, "WHERE payment = ?", payment_id)), None)
+
+
+def loop_with_hash(book: WalletDb, payment_hash: bytes) -> LoopOutRecord | None:
+    """Return the loop out with this payment hash, or None."""
+    return next(iter(_select(book, "WHERE hash = ?", payment_hash)), None)
+
+
+def open_loops(book: WalletDb) -> list[LoopOutRecord]:
+    """Return the loop outs that have not ended, oldest first."""
+    return _select(book, "WHERE is_open ORDER BY number")
+
+
+def all_loops(book: WalletDb, most: int = -1) -> list[LoopOutRecord]:
+    """Return the newest `most` loop outs, or all, newest first."""
+    return _select(book, "ORDER BY number DESC LIMIT ?", most)
+
+
+def is_proof_overdue(loop: LoopOutRecord, now_ms: int) -> bool:
+    """Return True if the members have had a week to take the proof of the return."""
+    return loop.returned is not None and now_ms >= loop.returned_ms + _PROOF_MS
+
+
+def kept_coins(book: WalletDb, now_ms: int) -> set[OutPoint]:
+    """Return the claims' outputs that stay unspent, because a member takes only an unspent coin as proof."""
+    loops = (loop for loop in open_loops(book) if not is_proof_overdue(loop, now_ms))
+    return {OutPoint(claim.txid, 0) for loop in loops for claim in loop.claims}
+
+
+def _select(book: WalletDb, clause: str, *values: object) -> list[LoopOutRecord]:
+    rows = book.rows(f"SELECT body FROM loop_out {clause}", *values)  # noqa: S608
+    return [decode(body, LoopOutRecord) for (body,) in rows]
