@@ -11,7 +11,7 @@ from nacl.exceptions import BadSignatureError
 from lightning.group import Group
 from lightning.log.pieces import Head, head_of
 from lightning.log.sizes import check_listed
-from lightning.log.state import ISOLATION_RULES, Payment, Proposal, State
+from lightning.log.state import ISOLATION_RULES, Forward, Payment, Proposal, State
 from lightning.log.steps import (
     Ack,
     Certificate,
@@ -32,7 +32,7 @@ from lightning.values import Refusal, digest
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
-Subject = Proposal | Fact | Lapsed | Returning | Opened | KnownRules
+Subject = Proposal | Fact | Lapsed | Returning | Opened | KnownRules | Forward
 """What a plain verdict is about."""
 
 _SUBJECTS = {
@@ -42,6 +42,7 @@ _SUBJECTS = {
     Opened: "opened",
     Returning: "returning",
     KnownRules: "rules",
+    Forward: "forward",
 }
 _DOMAIN = b"assent/channel/statement\x00"
 

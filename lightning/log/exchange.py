@@ -1,11 +1,11 @@
-"""Applies `take`, `sign` and `revoked` to a wallet: to the channel, and to the payments and invoices that it holds."""
+"""Applies `take`, `sign` and `revoked` to a wallet: to the channel, and to its payments, invoices and forwards."""
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import capacity, commitments, failing, paying, receiving, sizes
+from lightning.log import capacity, commitments, failing, forwarding, paying, receiving, sizes
 from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Settle, State
 from lightning.log.steps import Revoked, Sign, Take
 from lightning.log.tags import Tag
@@ -25,15 +25,19 @@ def take(group: Group, state: State, channel: Channel, step: Take) -> State:
     return state
 
 
-def sign(state: State, channel: Channel, step: Sign) -> State:
-    """Return the state with the peer's next commitment. Each HTLC that we add in it becomes a part of a payment."""
+def sign(group: Group, state: State, channel: Channel, step: Sign) -> State:
+    """Return the state with the peer's next commitment. Each HTLC that we add in it belongs to a payment or forward."""
     signed = commitments.sign(channel, step, state.rules)
     receiving.check_removals(state, channel.id, step.updates)
     if state.rules >= PAYMENT_RULES:
         signed = replace(signed, signed_at=state.height)
     elif any(isinstance(update, Fail) and not update.code for update in step.updates):
         raise Refusal(Tag.COMMITMENT, "version 1 of the rules fails HTLCs only as malformed")
-    adds = [update for update in step.updates if isinstance(update, Add)]
+    if signed.to_fail:
+        failed = {update.id for update in step.updates if isinstance(update, Fail)}
+        signed = replace(signed, to_fail=tuple(each for each in signed.to_fail if each not in failed))
+    state = forwarding.with_adds(group, state, step)
+    adds = [update for update in step.updates if isinstance(update, Add) and not update.forward]
     if not adds:
         return state.with_channel(signed)
     after = paying.with_adds(state, channel.id, adds).with_channel(signed)
@@ -65,4 +69,4 @@ def without_removed(state: State, channel: Channel) -> State:
     parts = failing.failed_parts(state, channel)
     if failed := {part.id for part, _ in parts if not failing.needs_fact(state, part)}:
         state = paying.with_failed(state, channel.id, failed)
-    return receiving.without_finished(state)
+    return forwarding.without_finished(receiving.without_finished(state))

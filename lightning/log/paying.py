@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec.structs import replace
 
 from lightning.group import Group
+from lightning.log import forwarding
 from lightning.log.certificates import check_payment_verdicts
 from lightning.log.sizes import max_payments
 from lightning.log.state import (
@@ -14,6 +15,7 @@ from lightning.log.state import (
     MAX_ENTERED,
     MAX_PARTS,
     Add,
+    ForwardStage,
     Part,
     Paying,
     Payment,
@@ -142,7 +144,7 @@ def check_expiry(payment: Payment, htlc: Htlc) -> None:
 
 def with_paid(state: State, channel_id: bytes, htlc_ids: Collection[int]) -> State:
     """Return the state in which these HTLCs of ours, as far as they are open, count as sent for good."""
-    payments = []
+    state, payments = forwarding.with_ended(state, channel_id, htlc_ids, ForwardStage.PAID), []
     for held in state.payments:
         paid = [part for part in held.parts if part.id in htlc_ids and part.channel == channel_id]
         payments.append(_closed(held, paid, sum(part.msat for part in paid)))
@@ -151,6 +153,7 @@ def with_paid(state: State, channel_id: bytes, htlc_ids: Collection[int]) -> Sta
 
 def with_failed(state: State, channel_id: bytes, htlc_ids: Collection[int]) -> State:
     """Return the state without these open HTLCs of ours, which nobody can take any more."""
+    state = forwarding.with_ended(state, channel_id, htlc_ids, ForwardStage.GONE)
     payments = (
         _closed(held, [part for part in held.parts if part.id in htlc_ids and part.channel == channel_id], 0)
         for held in state.payments
@@ -159,13 +162,15 @@ def with_failed(state: State, channel_id: bytes, htlc_ids: Collection[int]) -> S
 
 
 def open_ids(state: State, channel_id: bytes) -> set[int]:
-    """Return the ids of our HTLCs in a channel that are open parts of payments."""
-    return {part.id for held in state.payments for part in held.parts if part.channel == channel_id}
+    """Return the ids of our HTLCs in a channel that are open parts of payments or forwards."""
+    ids = {part.id for held in state.payments for part in held.parts if part.channel == channel_id}
+    return ids.union(forwarding.open_in(state, channel_id))
 
 
 def with_preimages(state: State, preimages: Iterable[bytes]) -> State:
-    """Return the state in which each approved payment and accepted invoice of these hashes has its preimage."""
+    """Return the state in which each approved payment, forward and invoice of these hashes has its preimage."""
     known = {hash_of(preimage): preimage for preimage in preimages}
+    state = forwarding.with_preimages(state, known)
     accepted = (
         replace(each, preimage=known[each.invoice.payment_hash])
         if each.invoice.payment_hash in known

@@ -103,20 +103,22 @@ def check_room(state: State, channel: Channel, amounts_msat: Sequence[int]) -> N
 
 
 def unused_incoming(state: State, channel: Channel) -> tuple[Htlc, ...]:
-    """Return the peer's HTLCs that wait to be accepted or failed."""
-    accepted = receiving.accepted_ids(state, channel.id)
-    return tuple(htlc for htlc in irrevocable_incoming(channel) if htlc.id not in accepted)
+    """Return the peer's HTLCs that wait to be accepted, forwarded or failed. Those of `to_fail` have had their use."""
+    used = receiving.used_ids(state, channel)
+    return tuple(htlc for htlc in irrevocable_incoming(channel) if htlc.id not in used)
 
 
 def settles_due(state: State, channel: Channel) -> tuple[Settle, ...]:
-    """Return the updates for a `sign` that settles every accepted HTLC which is not settled yet."""
-    accepted = receiving.accepted_ids(state, channel.id)
-    return tuple(Settle(htlc.id) for htlc in irrevocable_incoming(channel) if htlc.id in accepted)
+    """Return the updates for a `sign` that settles every accepted HTLC, and every forwarded one with its preimage."""
+    due = receiving.accepted_ids(state, channel.id)
+    due.update(htlc_id for htlc_id, held in state.forwards_from(channel.id).items() if held.preimage)
+    return tuple(Settle(htlc.id) for htlc in irrevocable_incoming(channel) if htlc.id in due)
 
 
 def known_preimages(state: State) -> dict[bytes, bytes]:
-    """Return the preimages of the state's payments and accepted invoices, by payment hash."""
+    """Return the preimages of the state's payments, forwards and accepted invoices, by payment hash."""
     known = {held.payment.payment_hash: held.preimage for held in state.payments if held.preimage}
+    known |= {held.forward.payment_hash: held.preimage for held in state.forwards if held.preimage}
     return known | {each.invoice.payment_hash: each.preimage for each in state.accepted if each.preimage}
 
 

@@ -9,7 +9,18 @@ from msgspec.structs import replace
 from lightning.group import Group
 from lightning.log import capacity, sizes
 from lightning.log.commitments import check_may_continue
-from lightning.log.state import Accepted, Channel, Fail, InvoiceLock, Part, Settle, Stage, State, Update
+from lightning.log.state import (
+    Accepted,
+    Channel,
+    Fail,
+    Forwarding,
+    InvoiceLock,
+    Part,
+    Settle,
+    Stage,
+    State,
+    Update,
+)
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
 from lightning.log.updates import irrevocable_incoming, live_ids
@@ -35,6 +46,7 @@ def accept(group: Group, state: State, step: Accept) -> State:
     for channel_id in dict.fromkeys(channel_id for channel_id, _ in step.htlcs):
         channel = active_channel(state, channel_id)
         found = acceptable(channel, [htlc_id for each, htlc_id in step.htlcs if each == channel_id])
+        check_unused(state, channel, [htlc.id for htlc in found])
         capacity.check_dust(state, channel, [htlc.msat for htlc in found])
         parts += [Part(channel_id, htlc.id, htlc.msat, htlc.expiry) for htlc in found]
         htlcs += found
@@ -87,14 +99,36 @@ def accepted_ids(state: State, channel_id: bytes) -> set[int]:
     return {part.id for each in state.accepted for part in each.parts if part.channel == channel_id}
 
 
+def used_ids(state: State, channel: Channel) -> set[int]:
+    """Return the ids of the peer's HTLCs that are accepted, or are or were forwarded."""
+    return accepted_ids(state, channel.id).union(state.forwards_from(channel.id), channel.to_fail)
+
+
+def check_unused(state: State, channel: Channel, htlc_ids: Iterable[int]) -> None:
+    """Raise Refusal if one HTLC of the peer would pay for two things."""
+    if used := used_ids(state, channel).intersection(htlc_ids):
+        raise Refusal(Tag.HTLC_ONE_USE, f"HTLC {min(used)} is already accepted or forwarded")
+
+
 def check_removals(state: State, channel_id: bytes, updates: Iterable[Update]) -> None:
-    """Raise Refusal unless our updates settle only accepted HTLCs, and fail only others."""
-    accepted = accepted_ids(state, channel_id)
+    """Raise Refusal unless our updates settle only accepted or forwarded HTLCs, and fail only others."""
+    accepted, forwards = accepted_ids(state, channel_id), state.forwards_from(channel_id)
     for update in updates:
-        if isinstance(update, Fail) and update.id in accepted:
+        if isinstance(update, Fail | Settle) and update.id in forwards:
+            check_forwarded_removal(forwards[update.id], update)
+        elif isinstance(update, Fail) and update.id in accepted:
             raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is accepted, so its payer may have the preimage")
-        if isinstance(update, Settle) and update.id not in accepted:
+        elif isinstance(update, Settle) and update.id not in accepted:
             raise Refusal(Tag.PREIMAGE_PAID, f"HTLC {update.id} is not accepted for an invoice")
+
+
+def check_forwarded_removal(held: Forwarding, update: Fail | Settle) -> None:
+    """Raise Refusal unless we settle with the preimage. A forward that may be failed has left the state."""
+    if isinstance(update, Fail):
+        raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is forwarded, and the next peer may be paid for it")
+    if held.preimage is None:
+        reason = f"HTLC {update.id} is forwarded, and the log lacks its preimage"
+        raise Refusal(Tag.ROUTING_DELTAS_ONLY_HTLC, reason)
 
 
 def without_finished(state: State) -> State:

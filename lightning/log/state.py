@@ -58,6 +58,9 @@ MAX_PARTS = 16
 MAX_ACCEPTED = MAX_CHANNELS * MAX_HTLCS
 """Each accepted invoice has an HTLC in our oldest live commitment of some channel, so there cannot be more."""
 
+MAX_FORWARDS = 8
+"""Each may need an exit and a timeout of its own, one after another from one wallet coin, at 15 blocks each."""
+
 MAX_ENTERED = 8_192
 """The most payments that a state remembers until their `last_height`."""
 
@@ -66,10 +69,11 @@ MAX_AHEAD = 1_024
 
 
 class Add(Value, frozen=True, tag="add"):
-    """`update_add_htlc`. An HTLC of ours names the id of its `payment`."""
+    """`update_add_htlc`. An HTLC of ours names the id of its `payment` or of its `forward`."""
 
     htlc: Htlc
     payment: Bytes32 | None = None
+    forward: Bytes32 | None = None
 
 
 class Fail(Value, frozen=True, tag="fail"):
@@ -205,6 +209,8 @@ class Channel(Value, frozen=True, dict=True):
     """The height of the last `sign` under the rules for payments."""
     first_payable_id: U63 = 0
     """The id of the peer's first HTLC under the rules for payments."""
+    to_fail: Annotated[tuple[U63, ...], Meta(max_length=MAX_HTLCS)] = ()
+    """The ids of the peer's HTLCs whose forwards have failed, until we fail them. They get no other use."""
 
     @cached_property
     def id(self) -> bytes:
@@ -271,6 +277,65 @@ class Accepted(Value, frozen=True, dict=True):
         return digest("piece/accepted", self)
 
 
+class Forward(Value, frozen=True, dict=True):
+    """A forward, as members judge it. `channel`, `msat` and `expiry` are our HTLC's, and `height` is its step's."""
+
+    payment_hash: Bytes32
+    incoming: Part
+    channel: Bytes32
+    msat: Msat
+    expiry: U32
+    height: U63
+
+    @cached_property
+    def id(self) -> bytes:
+        """The hash by which steps name the forward."""
+        return digest("forward", self)
+
+    @property
+    def channels(self) -> tuple[bytes, bytes]:
+        """The ids of the incoming and the outgoing channel."""
+        return self.incoming.channel, self.channel
+
+    @property
+    def fee_msat(self) -> int:
+        """What we earn if it succeeds."""
+        return self.incoming.msat - self.msat
+
+
+class ForwardStage(StrEnum):
+    """What the log knows of our HTLC for a forward."""
+
+    WAITING = "waiting"
+    """We have not added it, but the host may hold the verdicts to do so."""
+    ADDED = "added"
+    PAID = "paid"
+    """The peer has settled or claimed it, or its channel has left the log."""
+    GONE = "gone"
+    """Nobody can take it any more. The forward stays in the state only if it has its preimage."""
+
+
+class Forwarding(Value, frozen=True):
+    """A forward in the log, with the id of our HTLC once that is added. Its incoming HTLC is not failed meanwhile."""
+
+    forward: Forward
+    stage: ForwardStage = ForwardStage.WAITING
+    htlc_id: U63 | None = None
+    preimage: Bytes32 | None = None
+
+    @property
+    def parts(self) -> tuple[Part, ...]:
+        """Our HTLC while it is open, as for a payment."""
+        if self.stage is not ForwardStage.ADDED or self.htlc_id is None:
+            return ()
+        return (Part(self.forward.channel, self.htlc_id, self.forward.msat, self.forward.expiry),)
+
+    @property
+    def awaits_preimage(self) -> bool:
+        """True if the log would take its preimage. We settle no HTLC that we have not passed on."""
+        return self.preimage is None and self.stage is not ForwardStage.WAITING
+
+
 class Return(Value, frozen=True):
     """The newest `back` step, at `height`, of the member with this identity key.
 
@@ -306,6 +371,7 @@ class State(Value, frozen=True, dict=True):
     """From `members` until `resume`, the epoch of the old members."""
     handed_at: U63 = 0
     """The height of the last `members` step."""
+    forwards: Annotated[tuple[Forwarding, ...], Meta(max_length=MAX_FORWARDS)] = ()
 
     @cached_property
     def _by_id(self) -> dict[bytes, Channel]:
@@ -322,6 +388,16 @@ class State(Value, frozen=True, dict=True):
     def accepted_for(self, payment_hash: bytes) -> Accepted | None:
         """Return the accepted invoice with this hash, or None."""
         return next((each for each in self.accepted if each.invoice.payment_hash == payment_hash), None)
+
+    def forwarding(self, forward_id: bytes) -> Forwarding | None:
+        """Return the forward with this id, or None."""
+        return next((held for held in self.forwards if held.forward.id == forward_id), None)
+
+    def forwards_from(self, channel_id: bytes) -> dict[int, Forwarding]:
+        """Return the forwards that came through a channel, by the id of the incoming HTLC."""
+        return {
+            it.forward.incoming.id: it for it in self.forwards if it.forward.incoming.channel == channel_id
+        }
 
     def with_channel(self, changed: Channel) -> State:
         """Return this state with another version of one of its channels."""

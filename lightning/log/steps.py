@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from lightning.book import ProvenLock
-from lightning.log.state import HtlcSignatures, InvoiceLock, Payment, Proposal, Updates
+from lightning.log.state import MAX_FORWARDS, Forward, HtlcSignatures, InvoiceLock, Payment, Proposal, Updates
 from lightning.terms import Side
 from lightning.values import (
     MAX_CHANNELS,
@@ -30,7 +30,7 @@ from lightning.values import (
 
 
 class Verdict(Value, frozen=True):
-    """A member's signed approval of a `Proposal` or a `Fact`."""
+    """A member's signed approval of a `Proposal`, a `Forward` or a `Fact`."""
 
     member: Member
     signature: Bytes64
@@ -136,6 +136,8 @@ class Sign(Value, frozen=True, tag="sign"):
     channel: Bytes32
     updates: Updates = ()
     point: Bytes33 | None = None
+    verdicts: Annotated[tuple[Verdicts, ...], Meta(max_length=MAX_FORWARDS)] = ()
+    """The verdicts on each forward that the updates add, in their order."""
 
 
 class Revoked(Value, frozen=True, tag="revoked"):
@@ -199,9 +201,21 @@ class Accept(Value, frozen=True, tag="accept"):
 
 
 class Preimage(Value, frozen=True, tag="preimage"):
-    """The preimage of a payment or of an accepted invoice, from any source."""
+    """The preimage of a payment, a forward or an accepted invoice, from any source."""
 
     preimage: Bytes32
+
+
+class StartForward(Value, frozen=True, tag="forward"):
+    """Binds an irrevocable HTLC of a peer to a forward. The members' duties for it begin here."""
+
+    forward: Forward
+
+
+class Unforward(Value, frozen=True, tag="unforward"):
+    """Removes the forward with this id, for which we have added no HTLC."""
+
+    forward: Bytes32
 
 
 class Returning(Value, frozen=True):
@@ -260,6 +274,8 @@ Step = (
     | Back
     | Handover
     | Resume
+    | StartForward
+    | Unforward
 )
 MAX_STEPS = 512
 Steps = Annotated[tuple[Step, ...], Meta(max_length=MAX_STEPS)]

@@ -150,7 +150,7 @@ def _spendable_msat(terms: Terms, balances: Balances, dust_sats: int) -> tuple[i
 
 def _check_their_add(add: Add, next_id: int, limits: Limits) -> None:
     htlc = add.htlc
-    if htlc.is_ours or add.payment is not None:
+    if htlc.is_ours or add.payment is not None or add.forward is not None:
         raise Refusal(Tag.PAYMENT_APPROVED, "the peer's updates add an HTLC at our cost")
     _check_id_and_expiry(htlc, next_id, "the peer's")
     if htlc.msat < (least_msat := max(1, limits.htlc_min_msat)):
@@ -158,9 +158,10 @@ def _check_their_add(add: Add, next_id: int, limits: Limits) -> None:
 
 
 def _check_our_add(add: Add, next_id: int) -> None:
-    if not add.htlc.is_ours or add.payment is None:
+    if not add.htlc.is_ours or (add.payment is None) == (add.forward is None):
         raise Refusal(
-            Tag.PAYMENT_APPROVED, "we add only HTLCs of our own, for payments that members approved"
+            Tag.PAYMENT_APPROVED,
+            "we add only HTLCs of our own, each for one payment or forward that members approved",
         )
     _check_id_and_expiry(add.htlc, next_id, "our")
 

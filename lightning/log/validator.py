@@ -12,6 +12,7 @@ from lightning.log import (
     commitments,
     exchange,
     failing,
+    forwarding,
     handover,
     opening,
     paying,
@@ -43,8 +44,10 @@ from lightning.log.steps import (
     Revoked,
     Seen,
     Sign,
+    StartForward,
     Step,
     Take,
+    Unforward,
     Upgrade,
 )
 from lightning.log.tags import Tag
@@ -137,7 +140,7 @@ def _apply_step(group: Group, state: State, step: Step) -> State:
         case Take():
             return exchange.take(group, state, known_channel(state, step.offered.channel), step)
         case Sign():
-            return exchange.sign(state, known_channel(state, step.channel), step)
+            return exchange.sign(group, state, known_channel(state, step.channel), step)
         case Revoked():
             return exchange.revoked(state, known_channel(state, step.channel), step)
         case Rename():
@@ -149,11 +152,17 @@ def _apply_step(group: Group, state: State, step: Step) -> State:
 
 
 def _apply_later_step(
-    group: Group, state: State, step: Upgrade | Back | Handover | Resume | Pay | End | Accept | Preimage
+    group: Group,
+    state: State,
+    step: Upgrade | Back | Handover | Resume | Pay | End | Accept | Preimage | StartForward | Unforward,
 ) -> State:
     match step:
         case Upgrade():
             return _upgrade(group, state, step)
+        case StartForward():
+            return forwarding.start(state, step.forward)
+        case Unforward():
+            return forwarding.unforward(state, step.forward)
         case Pay() | End() | Accept() | Preimage():
             return _apply_payment_step(group, state, step)
         case _:
@@ -229,7 +238,7 @@ def _seen(group: Group, state: State, step: Seen) -> State:
 
 def _seen_htlc(state: State, channel: Channel, fact: Fact) -> State:
     if fact.kind in _STAGES or fact.htlc is None or fact.htlc not in paying.open_ids(state, channel.id):
-        raise Refusal(Tag.LOG_STEP, f"the fact {fact.kind} is about no open HTLC of a payment")
+        raise Refusal(Tag.LOG_STEP, f"the fact {fact.kind} is about no open HTLC of ours")
     is_failed = fact.kind is FactKind.HTLC_GONE and failing.is_failed(state, channel, fact.htlc)
     if channel.stage is not Stage.CLOSED and not is_failed:
         raise Refusal(
@@ -243,7 +252,7 @@ def _without(state: State, removed: Channel) -> State:
     # Nobody can tell any more who took an HTLC that is still open, so its payment must not count as failed.
     state = paying.with_paid(state, removed.id, paying.open_ids(state, removed.id))
     channels = tuple(channel for channel in state.channels if channel.id != removed.id)
-    return receiving.without_finished(replace(state, channels=channels))
+    return forwarding.without_finished(receiving.without_finished(replace(state, channels=channels)))
 
 
 def _check_size(entry: Entry) -> None:
