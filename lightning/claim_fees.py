@@ -12,6 +12,7 @@ from msgspec import Struct
 from lightning import claims
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claims import DUST_SATS, ClaimTag, Duty
+from lightning.log.forwarding import DELTA_BLOCKS
 from lightning.sightings import Sight, WalletCoin
 from lightning.values import Refusal, Value
 from lightning.views import MAX_FEE_COINS, Claim, ClaimKind
@@ -174,7 +175,7 @@ class Pricing:
         """Return a version from coins that cannot pay the fee which the refused one has reached."""
         coins, spare_sats = self._largest_coins(busy), self._spare_sats(busy)
         fee_sats = self._fee_sats(self._bid_rate(0), len(coins))
-        if is_used and self._is_for_htlc_success:
+        if is_used and self._needs_coins_in_time:
             fee_sats = min(fee_sats, spare_sats)
         is_possible = claims.relay_fee_sats(self.duty, len(coins)) <= fee_sats <= spare_sats
         return self._claim(coins, fee_sats) if is_possible else None
@@ -183,7 +184,7 @@ class Pricing:
         duty = self.duty
         for coins in self._coin_choices(busy) if duty.kind.needs_coins else [()]:
             fee_sats = self._bid_sats(len(coins)) or (self._bid_anew_sats(len(coins)) if is_anew else None)
-            if fee_sats is None or (self._is_for_htlc_success and fee_sats > self._spare_sats(busy)):
+            if fee_sats is None or (self._needs_coins_in_time and fee_sats > self._spare_sats(busy)):
                 return None
             if duty.free_sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
                 return self._claim(coins, fee_sats)
@@ -191,7 +192,7 @@ class Pricing:
 
     def _with_all_coins(self, busy: Container[Outpoint]) -> Claim | None:
         """Return a claim with a deadline for what the coins can pay. A fee below the bid may still confirm in time."""
-        if not self._is_for_htlc_success:
+        if not self._needs_coins_in_time:
             return None
         coins = self._largest_coins(busy)
         fee_sats, bid_sats = self._spare_sats(busy), self._bid_sats(len(coins))
@@ -199,17 +200,16 @@ class Pricing:
         return self._claim(coins, fee_sats) if is_possible else None
 
     @property
-    def _is_for_htlc_success(self) -> bool:
-        """True for an HTLC-success, and for the anchor child of a commitment that one must follow."""
-        kind = self.duty.kind
-        return kind is ClaimKind.HTLC_SUCCESS or (kind is ClaimKind.ANCHOR and self.duty.deadline > 0)
+    def _needs_coins_in_time(self) -> bool:
+        """True for an HTLC-success, a forward's HTLC-timeout, and the anchor child that one of them must follow."""
+        return self.duty.kind.needs_coins and self.duty.deadline > 0
 
     def _largest_coins(self, busy: Container[Outpoint]) -> list[WalletCoin]:
         usable = (coin for coin in self._sight.coins if coin.outpoint not in busy)
         return sorted(usable, key=lambda coin: (coin.sats, coin.outpoint))[-MAX_FEE_COINS:]
 
     def _spare_sats(self, busy: Container[Outpoint]) -> int:
-        """Return the most that the coins can pay. An anchor child leaves up to half of them for the HTLC-success."""
+        """Return the most that the coins can pay. An anchor child leaves up to half of them for the second level."""
         total_sats = sum(coin.sats for coin in self._largest_coins(busy))
         return total_sats - max(DUST_SATS, min(total_sats, self.duty.urgent_sats or 0) // 2)
 
@@ -243,7 +243,9 @@ class Pricing:
 
         Other blocks do not count, or a leader could raise the limit by withholding the signature.
         """
-        blocks = self._sight.tip - max(since_height, self.duty.deadline - URGENT_BLOCKS)
+        # The claims of all forwards may have to confirm one after another, so none can wait for the last blocks.
+        starts = (it.incoming.expiry - DELTA_BLOCKS for it in self.duty.forwards)
+        blocks = self._sight.tip - max(since_height, min((self.duty.deadline - URGENT_BLOCKS, *starts)))
         last = min(steps + blocks, _MAX_STEPS)
         while steps < last and paid_sats >= self._fee_sats(self._bid_rate(steps), 0):
             steps += 1

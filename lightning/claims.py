@@ -12,6 +12,7 @@ from curve import Scalar, Tweak, schnorr_verify
 from lightning.bolt3.tx import REPLACEABLE, SINGLE_ANYONECANPAY, Input, Output, Tx
 from lightning.group import Group
 from lightning.keys import KeyPath, wallet_path, wallet_script
+from lightning.log.state import Forward
 from lightning.sightings import WalletCoin
 from lightning.signing import KeyTask
 from lightning.values import MAX_HTLCS, U32, Bytes32, Bytes64, Refusal, Sats, Script, Value, decode, encode
@@ -78,6 +79,8 @@ class Duty(Struct, frozen=True):
     locktime: int = 0
     urgent_sats: int | None = None
     """The part of `secured_sats` that the deadline puts at risk, unless that is all of it."""
+    forwards: tuple[Forward, ...] = ()
+    """The forwards whose outgoing HTLC the peer can take until this claim confirms."""
 
     @property
     def sources(self) -> tuple[Source, ...]:

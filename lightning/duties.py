@@ -14,6 +14,7 @@ from lightning.bolt3.commitment import ANCHOR_SATS, Commitment
 from lightning.bolt3.scripts import Tree
 from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Tx
 from lightning.claims import Duty, Source, is_worth_claiming, most_fee_sats
+from lightning.forward_duties import for_forwards
 from lightning.group import Group
 from lightning.htlc_duties import HtlcOutputs, Knowledge, second_level_due
 from lightning.keys import Role
@@ -180,9 +181,10 @@ class Standing:
             return []
         known = self._knowledge
         incoming = [
-            out.htlc for out in ours.htlcs if not out.htlc.is_ours and known and known.is_owed(out.htlc)
+            out.htlc for out in ours.htlcs if not out.htlc.is_ours and known and known.may_be_owed(out.htlc)
         ]
-        return list(_anchor_duties(self._group, self._channel, ours, incoming))
+        duties = _anchor_duties(self._group, self._channel, ours, incoming)
+        return [for_forwards(duty, known.outgoing if known else ()) for duty in duties]
 
     def _is_resolved(self) -> bool:
         if self._closing is None or self._reading is None:

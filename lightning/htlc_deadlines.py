@@ -1,4 +1,4 @@
-"""Decides when HTLCs force an exit, and what a mined commitment says about those of our payments."""
+"""Decides when HTLCs force an exit, and what a mined commitment says about those that we have offered."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from lightning.log.failing import failed_parts, paying_channels
 from lightning.log.paying import open_ids
 from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
-from lightning.log.state import Channel, Settle, State
+from lightning.log.state import Channel, Part, Settle, State
 from lightning.log.steps import Certificate, Fact, FactKind
 from lightning.sightings import Sight, Trace
 from lightning.terms import Htlc
@@ -48,7 +48,7 @@ def has_revoked_its_htlcs(group: Group, certificate: Certificate | None, channel
 
 
 def overdue(state: State, tip: int) -> set[bytes]:
-    """Return the ids of the channels that must exit at this height of the chain, because of an HTLC.
+    """Return the ids of the channels that must exit at this height of the chain, because of an HTLC that they have.
 
     A small HTLC forces none: the exit would cost more, and the cap on dust bounds what waiting can lose.
     Nor does one of ours that the peer has settled, if the peer went away before its last revocation.
@@ -62,17 +62,22 @@ def overdue(state: State, tip: int) -> set[bytes]:
             late = (htlc for htlc in live.htlcs if htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS)
             if any(not is_small(htlc.msat) and htlc.id in open_ids(state, channel.id) for htlc in late):
                 due.add(channel.id)
-    for accepted in state.accepted:
-        for part in (part for part in accepted.parts if tip >= part.expiry - EXIT_BLOCKS):
-            channel_now = state.channel(part.channel)
-            htlcs = live_htlcs(channel_now) if channel_now else ()
-            if not is_small(part.msat) and any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
-                due.add(part.channel)
+    for part in (part for part in incoming_parts(state) if tip >= part.expiry - EXIT_BLOCKS):
+        channel_now = state.channel(part.channel)
+        htlcs = live_htlcs(channel_now) if channel_now else ()
+        if not is_small(part.msat) and any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
+            due.add(part.channel)
     return due
 
 
+def incoming_parts(state: State) -> list[Part]:
+    """Return the peers' HTLCs that are accepted or forwarded, and so are not free to fail."""
+    accepted = [part for each in state.accepted for part in each.parts]
+    return accepted + [held.forward.incoming for held in state.forwards]
+
+
 def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: Sight) -> Iterator[Fact]:
-    """Yield what a member can state about the open parts of payments in a channel of its `certified` state."""
+    """Yield what a member can state about the open HTLCs of ours in a channel of its `certified` state."""
     closing = outputs.trace.closing
     if closing is None or not outputs.is_followed or sight.depth(closing.height) < SETTLED_DEPTH:
         return

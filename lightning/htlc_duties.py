@@ -15,9 +15,10 @@ from lightning.bolt3.commitment import Commitment
 from lightning.bolt3.scripts import Tree
 from lightning.bolt3.tx import REPLACEABLE, SINGLE_ANYONECANPAY, Input, Output, Tx
 from lightning.claims import DUST_SATS, Duty, Source, is_worth_claiming
+from lightning.forward_duties import for_forwards
 from lightning.group import Group
 from lightning.keys import Role
-from lightning.log.state import Channel
+from lightning.log.state import Channel, Forward
 from lightning.sightings import Second, Trace
 from lightning.terms import Htlc, Terms
 from lightning.values import MAX_HTLCS
@@ -46,10 +47,18 @@ class Knowledge(Struct, frozen=True):
     shown: Mapping[bytes, Mapping[int, HtlcClue]]
     joins_large: bool = False
     """True from version 4 of the rules, when all members know `LARGE_SATS`."""
+    incoming: Container[bytes] = ()
+    """The hashes of the forwards that came through the channel."""
+    outgoing: Sequence[Forward] = ()
+    """The forwards through the channel to its peer that are neither settled nor gone."""
 
     def is_owed(self, htlc: Htlc | HtlcClue) -> bool:
         """Return True if the peer's HTLC is ours to claim, now or once its preimage is known."""
         return htlc.payment_hash in self.accepted or htlc.payment_hash in self.preimages
+
+    def may_be_owed(self, htlc: Htlc | HtlcClue) -> bool:
+        """Return True also for a forwarded HTLC, which is ours to claim only if the forward succeeds."""
+        return self.is_owed(htlc) or htlc.payment_hash in self.incoming
 
 
 class HtlcOutputs:
@@ -132,7 +141,7 @@ class HtlcOutputs:
         for vout in self.vouts:
             clue = self.clues.get(vout)
             is_awaited = clue is None or (
-                not clue.is_ours and self._knowledge.is_owed(clue) and clue.expiry >= height
+                not clue.is_ours and self._knowledge.may_be_owed(clue) and clue.expiry >= height
             )
             # Every kind of claim can pay its fee from this amount.
             is_claimable = is_awaited and self.tx.outputs[vout].sats >= 2 * DUST_SATS
@@ -199,7 +208,11 @@ class HtlcOutputs:
             )
             duty = replace(duty, source=source, point=self.point, vout=None)
         if clue.is_ours:
-            return replace(duty, first_height=max(first, clue.expiry + 1), locktime=clue.expiry)
+            duty = replace(duty, first_height=max(first, clue.expiry + 1), locktime=clue.expiry)
+            terms, sent = (clue.payment_hash, clue.expiry, output.sats), self._knowledge.outgoing
+            return for_forwards(
+                duty, (it for it in sent if (it.payment_hash, it.expiry, it.msat // 1000) == terms)
+            )
         return replace(duty, deadline=clue.expiry)
 
     def _sweep(self, second: Second) -> Duty:
@@ -227,6 +240,18 @@ _KINDS = {
 """By whether the commitment is ours, and whether the HTLC is."""
 
 
+def forward_rank(duty: Duty, tip: int) -> tuple[int, int, int] | None:
+    """Return a key that sorts the claims of forwards and ends with their deadline, or None if no forward has time left.
+
+    Large ones go oldest first, so that no later forward delays them. The others follow by size: one that cannot
+    pay its fee must not keep the only coin, or its channel's only timeout, from one that can.
+    """
+    if not (waiting := [it for it in duty.forwards if it.incoming.expiry > tip]):
+        return None
+    sats = min(sum(it.msat // 1000 for it in waiting), duty.secured_sats, LARGE_SATS)
+    return -sats, min(it.height for it in waiting), min(it.incoming.expiry for it in waiting)
+
+
 def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> list[Duty]:
     """Return the next HTLC-success and the next HTLC-timeout transaction, each for as many HTLCs as fit.
 
@@ -237,8 +262,10 @@ def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> 
     # The peer can spend an expired HTLC, and by that keep the others of its transaction from confirming.
     successes = [duty for duty in successes if duty.deadline > tip] or successes
     timeouts = [duty for duty in duties if duty.kind is ClaimKind.HTLC_TIMEOUT]
+    # A payee could spend the HTLC of a payment, and by that keep a forward in its transaction from confirming.
+    timeouts = [duty for duty in timeouts if forward_rank(duty, tip)] or timeouts
     # The peer's signatures fix the lock time. The largest goes first, since a small one may never pay its fee.
-    timeouts.sort(key=lambda duty: (-duty.secured_sats, duty.locktime))
+    timeouts.sort(key=lambda duty: (forward_rank(duty, tip) or (), -duty.secured_sats, duty.locktime))
     timeouts = [duty for duty in timeouts if duty.locktime == timeouts[0].locktime]
     return [_joined(alike, joins_large) for alike in (successes, timeouts) if alike]
 
@@ -254,7 +281,8 @@ def _joined(duties: Sequence[Duty], joins_large: bool) -> Duty:
         more=tuple(duty.source for duty in chosen[1:]),
         clues=tuple(duty.clues[0] for duty in chosen),
         secured_sats=sum(duty.secured_sats for duty in chosen),
-        deadline=min(duty.deadline for duty in chosen),
+        deadline=min((duty.deadline for duty in chosen if duty.deadline), default=0),
+        forwards=tuple(dict.fromkeys(it for duty in chosen for it in duty.forwards)),
     )
 
 

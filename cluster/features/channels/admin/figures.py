@@ -8,8 +8,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from lightning.forward_duties import FORWARD_GRACE_BLOCKS, undecided
 from lightning.group import Group
-from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, overdue
+from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, incoming_parts, overdue
 from lightning.log.book_life import book_warning
 from lightning.log.closing_duty import locks_left
 from lightning.log.queries import is_at_rest
@@ -41,7 +42,8 @@ def exit_height(state: State, channel: Channel) -> int | None:
     heights = sorted({expiry + blocks for expiry in expiries for blocks in (-EXIT_BLOCKS, GRACE_BLOCKS)})
     # The members' own rule decides among the few heights. A node computes this in its main loop for every status.
     first = bisect_left(heights, True, key=lambda tip: bool(overdue(alone, tip)))
-    return heights[first] if first < len(heights) else None
+    forwarded = (it.expiry + FORWARD_GRACE_BLOCKS for it in undecided(state) if it.channel == channel.id)
+    return min((*heights[first:], *forwarded), default=None)
 
 
 def nearest(deadlines: Iterable[ChannelDeadline]) -> tuple[ChannelDeadline, ...]:
@@ -72,9 +74,9 @@ def books_of(
 def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[int], fee_rate: int) -> int:
     """Return the amount of one more coin with which the wallet can pay for these exits and their open HTLCs."""
     needed = sum(exit_cost_sats(channel.proposal.limits.max_htlcs, fee_rate) for channel in exits)
-    paid = (state.channel(part.channel) for each in state.accepted for part in each.parts)
+    paid = (state.channel(part.channel) for part in incoming_parts(state))
     incoming = sum(channel is None or not is_at_rest(channel) for channel in paid)
-    outgoing = sum(len(each.parts) for each in state.payments)
+    outgoing = sum(len(each.parts) for each in state.payments) + len(undecided(state))
     needed += htlcs_cost_sats(incoming, outgoing, fee_rate) if exits else 0
     return missing_coin_sats(needed, coins_sats)
 

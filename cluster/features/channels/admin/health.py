@@ -186,13 +186,16 @@ def _is_at_stake(member: Member, outlook: Outlook | None, channel: Channel) -> b
 
 
 def _accepted_expiries(state: State, outlook: Outlook, channel: Channel) -> Iterator[int]:
-    """Yield the expiry of each unspent output of an accepted HTLC. Without its preimage it has no duty yet."""
+    """Yield the expiry of each unspent output of an accepted or forwarded HTLC, which may have no duty yet."""
     outputs = outlook.htlcs(channel.id)
     if outputs is None or outputs.is_revoked:
         return
+    forwarded = {held.forward.payment_hash for held in state.forwards_from(channel.id).values()}
     for clue in outputs.clues.values():
         is_open = outputs.trace.taker(clue.vout) is None and clue.expiry > outlook.sight.tip
-        is_owed = not clue.is_ours and state.accepted_for(clue.payment_hash)
+        is_owed = not clue.is_ours and (
+            clue.payment_hash in forwarded or state.accepted_for(clue.payment_hash)
+        )
         if is_open and is_owed and not is_small(1_000 * outputs.tx.outputs[clue.vout].sats):
             yield clue.expiry
 

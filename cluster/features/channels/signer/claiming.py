@@ -35,6 +35,7 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import CoinDoubts, Held
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
+from lightning.forward_duties import undecided
 from lightning.htlc_duties import Knowledge
 from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Channel
 from lightning.revocation import STATE_OLD, is_revoked
@@ -158,11 +159,12 @@ class Claiming:
         return self._sight if age_ms <= FRESH_MS else None
 
     def remember(self, turn: Turn) -> None:
-        """Store the HTLC outputs of the peers' new commitments, and the chain's preimages. Call it in each turn."""
+        """Store the HTLC outputs of the peers' new commitments, and new preimages. Call it in each turn."""
         self.past.store(turn)
         self._refresh()
+        if self._sight is None or self._sight is not self._searched:
+            self.keep_preimages((*self.preimages.in_opened(), *self.preimages.displaced()), turn)
         if self._sight is not None and self._sight is not self._searched:
-            self.keep_preimages(self.preimages.in_opened(), turn)
             # A reorganisation may remove the witness, and the preimage stays good.
             if self._witnesses[0] is not self._sight:
                 spends = (taken for trace in self._sight.traces.values() for taken in trace.taken)
@@ -328,11 +330,14 @@ class Claiming:
         # A coordinator of release 10 could not read the claims, not even the others.
         if self._membership.newest.rules < PAYMENT_RULES:
             return None
-        accepted = {
-            each.invoice.payment_hash for state in self._membership.possible for each in state.accepted
+        states = self._membership.possible
+        accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
+        came = {
+            it.forward.payment_hash for state in states for it in state.forwards_from(channel_id).values()
         }
+        sent = dict.fromkeys(it for state in states for it in undecided(state) if it.channel == channel_id)
         past, joins_large = partial(self.past.of, channel_id), self._membership.state.rules >= ISOLATION_RULES
-        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large)
+        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large, came, tuple(sent))
 
     def _refresh(self) -> None:
         doubts = CoinDoubts(self._used_coins(), self._of_backend.refused if self._of_backend else {})
@@ -361,6 +366,7 @@ class Claiming:
 
     def apply(self, entry: Body) -> None:
         """Take a new or replayed record of this wallet, after the membership has taken it."""
+        self.preimages.note()
         if not self._membership.is_unstored:  # members that acknowledge its revocations keep these
             self.past.note(self._membership.state)
         if isinstance(entry, ChannelHtlcsRecord):

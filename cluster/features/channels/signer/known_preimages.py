@@ -19,6 +19,8 @@ class KnownPreimages:
         self._stored: dict[bytes, bytes] = {}
         self._unwritten: dict[bytes, bytes] = {}
         """Those that are only in memory, for lack of free disk."""
+        self._noted: dict[bytes, bytes] = {}
+        """Those of the forwards' hashes that any acknowledged or certified state has had."""
 
     def by_hash(self) -> dict[bytes, bytes]:
         """Return all that the member knows."""
@@ -35,8 +37,22 @@ class KnownPreimages:
         hashed = {key: item for item in items if (key := hash_of(item)) not in self._stored}
         if not hashed:
             return []
-        wanted = self._wanted() - {key for key, preimage in _in_log(self._membership.state) if preimage}
+        state = self._membership.state
+        wanted = self._wanted() - {key for key, preimage in _in_log(state) if preimage}
+        wanted.update(held.forward.payment_hash for held in state.forwards if held.awaits_preimage)
         return [item for key, item in hashed.items() if key in wanted]
+
+    def note(self) -> None:
+        """Take the log's preimages of forwards. Call it after each record, new or replayed."""
+        states = self._membership.state, self._membership.newest
+        hashes = {held.forward.payment_hash for state in states for held in state.forwards}
+        known = self._noted | self.by_hash() if hashes else {}
+        self._noted = {key: known[key] for key in hashes if key in known}
+
+    def displaced(self) -> list[bytes]:
+        """Return the noted preimages that a forward lacks, as after a rival of an acknowledged entry is certified."""
+        lacking = (it.forward.payment_hash for it in self._membership.newest.forwards if it.awaits_preimage)
+        return [self._noted[key] for key in lacking if key in self._noted]
 
     def in_opened(self) -> Iterator[bytes]:
         """Yield the preimages that came with commitments whose lock the member opened. The log may never get them."""
@@ -46,7 +62,7 @@ class KnownPreimages:
                 yield from (each.preimage for each in updates if isinstance(each, Settle) and each.preimage)
 
     def lacking_in_log(self) -> list[bytes]:
-        """Return the stored preimages of the certified state's payments and invoices that have none."""
+        """Return the stored preimages of the certified state's forwards, payments and invoices that have none."""
         known = self._stored | self._unwritten
         logged = _in_log(self._membership.state) if known else ()
         return [known[key] for key, preimage in logged if preimage is None and key in known]
@@ -80,6 +96,8 @@ class KnownPreimages:
 
 
 def _in_log(state: State) -> Iterator[tuple[bytes, bytes | None]]:
+    added = (held for held in state.forwards if held.preimage or held.awaits_preimage)
+    yield from ((held.forward.payment_hash, held.preimage) for held in added)
     approved = (paying for paying in state.payments if paying.is_approved)
     yield from ((paying.payment.payment_hash, paying.preimage) for paying in approved)
     yield from ((accepted.invoice.payment_hash, accepted.preimage) for accepted in state.accepted)

@@ -14,8 +14,9 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
+from lightning.forward_duties import may_state, overdue_outgoing
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
-from lightning.htlc_duties import HtlcOutputs, Knowledge
+from lightning.htlc_duties import HtlcOutputs, Knowledge, forward_rank
 from lightning.log.failing import paying_channels
 from lightning.log.receiving import EXIT_BLOCKS, deadlines_of
 from lightning.log.sizes import max_channels
@@ -54,7 +55,7 @@ class Outlook:
         knowledge_of: Callable[[bytes], Knowledge | None],
         quiet: QuietChannels,
     ) -> None:
-        self.sight = sight
+        self.sight, self._knowledge_of = sight, knowledge_of
         self._membership, self._held, self._quiet = membership, held, quiet
         # This member may have slept while the others signed a funding.
         self._doubts = CoinDoubts(doubts.used | quiet.funding_coins, doubts.refused)
@@ -138,6 +139,7 @@ class Outlook:
         member, tip = self._membership, self.sight.tip
         certified, *others = member.possible
         due = {it for it in overdue(certified, tip) if not member.has_ended_htlcs(it)}
+        due.update(*(overdue_outgoing(state, tip) for state in (certified, *others)))
         return due.union(*(overdue(state, tip) for state in others))
 
     def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:
@@ -174,6 +176,8 @@ class Outlook:
                 facts += htlc_facts(member.state, channel, htlcs, self.sight)
             if self.covers(channel.id):
                 facts += failure_facts(member.state, channel, htlcs, self.sight)
+        if facts and member.state.forwards and (known := self._knowledge_of(facts[0].channel)):
+            facts = [fact for fact in facts if may_state(member.state, fact, self.sight, known.preimages)]
         shared = fair_share(facts, 2 * max_channels(member.state), lambda fact: fact.channel)
         return tuple((fact, member.verdict_on(fact)) for fact in shared)
 
@@ -204,29 +208,33 @@ class Outlook:
             proposals.append((pricing, claim))
         return proposals
 
-    def _urgency(self, duty: Duty) -> tuple[int, int]:
+    def _urgency(self, duty: Duty) -> tuple[int, ...]:
         """Return a key that sorts the main outputs first, so that HTLCs never crowd them out of a report.
 
-        Then come HTLCs in their last blocks, near deadlines, and the rest, each by amount: a small claim may be
-        unable to pay its fee, and must not hold up a large one.
+        Then come HTLCs in their last blocks, forwards, near deadlines, and the rest, each by amount: a small claim
+        may be unable to pay its fee, and must not hold up a large one. For that reason, a forward near its deadline
+        ranks among the HTLCs in their last blocks.
         """
         if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
             return 0, 0
-        if duty.deadline and duty.channel in self._expiring:
+        if duty.deadline and not duty.locktime and duty.channel in self._expiring:
             return 1, -(duty.urgent_sats or duty.secured_sats)
+        if rank := forward_rank(duty, self.sight.tip):
+            return 1 if rank[-1] - self.sight.tip <= URGENT_BLOCKS else 2, *rank
         if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
-            return 2, -(duty.urgent_sats or duty.secured_sats)
-        return 3, -duty.secured_sats
+            return 3, -(duty.urgent_sats or duty.secured_sats)
+        return 4, -duty.secured_sats
 
     @cached_property
     def _expiring(self) -> set[bytes]:
-        """The channels with an accepted HTLC in its last blocks. Only their number is limited to fit the coins.
+        """The channels with an incoming HTLC in its last blocks. Only their number is limited to fit the coins.
 
         A duty's own deadline may be that of dust, or of a larger HTLC that is claimed first.
         """
         state, tip = self._membership.state, self.sight.tip
         # All members must use one order, or each would refuse the others' coins.
-        deadlines = deadlines_of(state.accepted) if state.rules >= ISOLATION_RULES else ()
+        deadlines = deadlines_of(state.accepted) if state.rules >= ISOLATION_RULES else set()
+        deadlines.update((it.forward.incoming.channel, it.forward.incoming.expiry) for it in state.forwards)
         return {channel for channel, expiry in deadlines if 0 < expiry - tip <= EXIT_BLOCKS}
 
     @cached_property
