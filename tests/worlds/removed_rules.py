@@ -29,6 +29,8 @@ _MEMBERS_CODE = (
     "cluster/features/channels/signer/*.py",
     "policy/judging/channels.py",
     "policy/judging/exit_coins.py",
+    "policy/judging/forwards.py",
+    "cluster/features/channels/protocol/forwards.py",
     "taproot/offer_invoices.py",
 )
 _REFUSES = re.compile(r"raise (Refusal|NotProven)\(|yield (Violation|Reason|_refusal)\(")

@@ -10,6 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.handover import HandoverOrder, PastPage, Retirements
 from cluster.features.channels.protocol.hosts import (
     Aliases,
@@ -164,6 +165,7 @@ Order = (
     | SignClaim
     | Publish
     | AskPayment
+    | AskForward
     | AskLapsed
     | ShowEnded
     | ShowReturn

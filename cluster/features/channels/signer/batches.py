@@ -9,6 +9,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.orders import (
     MAX_ALIKE,
     MAX_ORDERS,
@@ -101,6 +102,7 @@ def _channel_of(order: Order) -> bytes:
         case (
             AskPieces()
             | Pieces()
+            | AskForward()
             | payment_orders.AskPayment()
             | payment_orders.AskLapsed()
             | payment_orders.ShowEnded()

@@ -9,7 +9,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channels import ChannelVerdictRecord
 from cluster.protocol.records.log import Body
 from lightning.log import returning
-from lightning.log.state import Channel, Proposal
+from lightning.log.state import Channel, Forward, Proposal
 from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
 from taproot import OutPoint
 
@@ -54,10 +54,17 @@ class SpendEnded(Value, frozen=True, tag="ended"):
     height: U32
 
 
+class ForwardsBegun(Value, frozen=True, tag="forwards"):
+    """This member's first verdict on a forward. From then on, it may have approved any forward of the log."""
+
+
+_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsBegun
+
+
 class Decision(Value, frozen=True):
     """The payload of `channel-verdict`."""
 
-    made: Approved | Abandoned | SignedSpend | SpendEnded
+    made: _Made
 
 
 class Decisions:
@@ -69,8 +76,9 @@ class Decisions:
         self.abandoned: set[bytes] = set()
         self.signed: dict[bytes, SignedSpend] = {}
         self.ended: dict[bytes, SpendEnded] = {}
+        self.has_forwarded = False
 
-    def store(self, made: Approved | Abandoned | SignedSpend | SpendEnded, turn: Turn) -> None:
+    def store(self, made: _Made, turn: Turn) -> None:
         """Store a decision. It takes effect when the record is applied."""
         record = ChannelVerdictRecord(turn.now.wall_ms, encode(Decision(made)))
         turn.store(record, self._membership.wallet_id)
@@ -88,6 +96,8 @@ class Decisions:
                 self.signed[made.txid] = made
             case SpendEnded():
                 self.ended[made.txid] = made
+            case ForwardsBegun():
+                self.has_forwarded = True
 
     def needs(self, entry: Body) -> bool:
         """Return False for a verdict that never entered the log and no longer can."""
@@ -134,6 +144,13 @@ class Decisions:
         return (
             returning.last_in_doubt(membership.group, membership.state, membership.index, channel) is not None
         )
+
+    def may_have_approved(self, forward: Forward) -> bool:
+        """Return False if no verdict of this member on a forward can exist, not even one that it has forgotten."""
+        membership = self._membership
+        last = returning.last_return(membership.group, membership.state, membership.index)
+        is_older = last is not None and forward.height <= last.height
+        return self.has_forwarded or is_older or membership.continuity.is_lost
 
     def has_paid(self, script: bytes) -> bool:
         """Return True if a signed spend pays this script."""

@@ -9,16 +9,21 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
+from cluster.features.channels.protocol.forwards import MAX_EXPIRY_BLOCKS
 from cluster.features.channels.signer.decisions import Decisions, SignedSpend, SpendEnded
+from cluster.features.channels.signer.membership import Membership
 from cluster.signer.judge.chain_report import SPENT_BLOCKS, WalletOnChain
 from lightning.bolt3.tx import Outpoint
-from lightning.log.state import Channel
+from lightning.log.state import Channel, Forwarding, ForwardStage
 from taproot import OutPoint
 
 REMEMBERED_AFTER_BLOCKS = SPENT_BLOCKS // 2
 """When the stored end of a spend counts. Until then the chain report decides, which follows reorganisations."""
 
 _MAX_ENDS_AT_ONCE = 256
+
+_FORWARD_BLOCKS = MAX_EXPIRY_BLOCKS + 144
+"""No approved forward is further from its end, even if the view of the coins lags that of the channels."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +75,25 @@ def possible_spends(decisions: Decisions, wallet: WalletOnChain, tip: int) -> li
         else:
             possible.append(spend)
     return possible
+
+
+def forwards_at_stake(membership: Membership, decisions: Decisions, tip: int) -> list[Forwarding]:
+    """Return the forwards that may need wallet coins. `tip` is 0 without a view.
+
+    A host can enter a forward that no policy allows, and must bind no coins by that. If one has w verdicts, the w
+    signers of a spend include an honest member that gave one.
+    """
+    return [
+        held
+        for held in (*membership.newest.forwards, *_removed_by_pending(membership))
+        if held.stage is not ForwardStage.WAITING or decisions.may_have_approved(held.forward)
+        if not tip or tip < held.forward.incoming.expiry <= tip + _FORWARD_BLOCKS
+    ]
+
+
+def _removed_by_pending(membership: Membership) -> Iterator[Forwarding]:
+    # A rival of the pending entry could add the HTLC instead.
+    return (it for it in membership.state.forwards if membership.newest.forwarding(it.forward.id) is None)
 
 
 def new_ends(decisions: Decisions, wallet: WalletOnChain, tip: int) -> list[SpendEnded]:

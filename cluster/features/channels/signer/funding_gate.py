@@ -5,11 +5,18 @@ The judge asks the gate with each verdict, and again right before each signature
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
+from cluster.features.channels.protocol.forwards import is_undecided
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.signer.decisions import Decisions, SignedSpend
-from cluster.features.channels.signer.exit_coins import ExitCoins, exit_coins, new_ends, possible_spends
+from cluster.features.channels.signer.exit_coins import (
+    ExitCoins,
+    exit_coins,
+    forwards_at_stake,
+    new_ends,
+    possible_spends,
+)
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.requests.subject import Subject
@@ -20,11 +27,11 @@ from lightning.bolt3.commitment import funding_output
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.log.deltas import Selection
 from lightning.log.receiving import channels_at_stake, deadlines_of, exits_at_once
-from lightning.log.state import PAYMENT_RULES, Channel, Stage
+from lightning.log.state import PAYMENT_RULES, Channel, Forwarding, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
-from policy.judging.exit_coins import channels_covered, exit_violations, exits_in_time
+from policy.judging.exit_coins import EXITS_PER_COIN, channels_covered, exit_violations, exits_in_time
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import sats
 from policy.verdict import Outcome, Reason
@@ -73,7 +80,7 @@ class FundingGate:
         if channel is not None:
             reasons += [*self._exit_is_signed(channel), *self._is_approved(channel, subject)]
             reasons += self._shape(channel, spend)
-        exits = [other for other in self._membership.channels if other is channel or self.needs_exit(other)]
+        exits = self._exits(self._forwards(), channel)
         if exits:
             reasons += self._keeps_exit_coins(exits, self._as_signed(spend))
         line = ""
@@ -183,6 +190,28 @@ class FundingGate:
         """Return in how many channels the free coins, or these, can claim HTLCs that expire together."""
         profile = self._judge.profiles.profile_for(self._membership.wallet_id)
         return min(exits_in_time(profile, MAX_HTLCS, (coins or self.exit_coins()).free_sats), MAX_CHANNELS)
+
+    def shortage_for_forwards(self) -> str:
+        """Return what the coins lack for the certified state's forwards, whatever else peers pay us, or ""."""
+        forwards = self._membership.state.forwards
+        exits = self._exits(forwards)
+        if len(exits) > self.exits_in_time():
+            return (
+                f"forwarding needs a large coin for every {EXITS_PER_COIN} channels; send the wallet another"
+            )
+        return self._shortage(exits, self.exit_coins(), forwards, is_funding=False)
+
+    def kept_for_forwards(self, limits: list[int]) -> tuple[int, int]:
+        """Return for how many incoming and outgoing HTLCs a new channel must leave coins."""
+        return self._htlcs(limits, forwards, is_funding=True) if (forwards := self._forwards()) else (0, 0)
+
+    def _forwards(self) -> list[Forwarding]:
+        return forwards_at_stake(self._membership, self._decisions, self.tip)
+
+    def _exits(self, forwards: Sequence[Forwarding], new: Channel | None = None) -> list[Channel]:
+        # A forward's second levels may be due weeks after its channels have closed.
+        bound = {key for held in forwards for key in held.forward.channels}
+        return [it for it in self._membership.channels if it is new or it.id in bound or self.needs_exit(it)]
 
     def tick(self, turn: Turn) -> None:
         """Store which signed spends the chain has ended."""
@@ -309,32 +338,45 @@ class FundingGate:
             return
         if is_funding and not spend.inputs <= wallet.coins.keys():
             return  # `_shape` makes it wait
-        profile = self._judge.profiles.profile_for(self._membership.wallet_id)
-        left = exit_coins(wallet, [*self._possible(wallet), spend])
-        for channels, coins in left.cases(exits):
-            limits = [each.proposal.limits.max_htlcs for each in channels]
-            htlcs = self._htlcs(limits, is_funding=is_funding)
-            for tag, text in exit_violations(profile, limits, coins, *htlcs):
-                yield _refusal(tag, text)
-                return
+        left, forwards = exit_coins(wallet, [*self._possible(wallet), spend]), self._forwards()
+        if text := self._shortage(exits, left, forwards, is_funding=is_funding):
+            yield _refusal(tags.EXIT_COIN, text)
+            return
         # The state keeps a closed channel's HTLCs until its outputs are swept, which can take weeks.
         deadlines = {
             (key, expiry) for key, expiry in deadlines_of(self._membership.being_paid) if expiry > self.tip
         }
-        if self.exits_in_time(left) < min(count := exits_at_once(deadlines, deadlines), self.exits_in_time()):
-            text = f"{count} channels are being paid, and would need these coins to close by force in time"
+        count = len(exits) if forwards else exits_at_once(deadlines, deadlines)
+        if self.exits_in_time(left) < min(count, self.exits_in_time()):
+            text = f"{count} channels are being paid or may be, and would need these coins to close by force in time"
             yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)
 
-    def _htlcs(self, limits: list[int], *, is_funding: bool) -> tuple[int, int]:
+    def _shortage(
+        self, exits: list[Channel], left: ExitCoins, forwards: Sequence[Forwarding], *, is_funding: bool
+    ) -> str:
+        profile = self._judge.profiles.profile_for(self._membership.wallet_id)
+        for channels, coins in left.cases(exits):
+            limits = [each.proposal.limits.max_htlcs for each in channels]
+            htlcs = self._htlcs(limits, forwards, is_funding=is_funding)
+            for _, text in exit_violations(profile, limits, coins, *htlcs):
+                return text
+        return ""
+
+    def _htlcs(
+        self, limits: list[int], forwards: Sequence[Forwarding], *, is_funding: bool
+    ) -> tuple[int, int]:
         """Return for how many incoming and outgoing HTLCs the wallet keeps coins.
 
         Money is accepted without asking anybody, so a payment on chain leaves enough for all that peers may add.
-        A funding does so for the channels that are being paid, since members open preimages only then.
+        A funding does so for the channels that are being paid, since members open preimages only then. They open
+        them whatever forwards need, so beside a forward it leaves enough for all as well.
         """
         state = self._membership.newest
         at_stake = MAX_HTLCS * len(channels_at_stake(self._membership.being_paid))
-        incoming = at_stake if is_funding or state.rules < PAYMENT_RULES else sum(limits)
-        return incoming, sum(len(paying.parts) for paying in state.payments)
+        incoming = at_stake if (is_funding and not forwards) or state.rules < PAYMENT_RULES else sum(limits)
+        return incoming, sum(len(paying.parts) for paying in state.payments) + sum(
+            map(is_undecided, forwards)
+        )
 
     def _signers(self, spend: Spend) -> int:
         """Return how many members must sign, so that an honest one knows of every spend that is not yet mined.

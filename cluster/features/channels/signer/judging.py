@@ -296,7 +296,8 @@ class Judging:
         self._check_exits([*others, proposal], coins)
 
     def _check_exits(self, channels: Iterable[Proposal], coins_sats: Iterable[int]) -> None:
-        _refuse(exit_violations(self._profile, [each.limits.max_htlcs for each in channels], coins_sats))
+        limits = [each.limits.max_htlcs for each in channels]
+        _refuse(exit_violations(self._profile, limits, coins_sats, *self.gate.kept_for_forwards(limits)))
 
     def ask_abandon(self, order: AskAbandon, turn: Turn) -> Judged:
         """Promise never to sign our funding of a channel. Raise Refusal if this member may have signed it."""

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.features.channels.protocol import hosts, orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
+from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
 from cluster.features.channels.protocol.orders import Done, Order, Reply
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
@@ -20,6 +21,7 @@ from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.coming_back import ComingBack
 from cluster.features.channels.signer.exits import Exits
 from cluster.features.channels.signer.following import Follower
+from cluster.features.channels.signer.forwards import Forwards
 from cluster.features.channels.signer.hosts import Hosts
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.mainnet import MainnetRules
@@ -84,6 +86,7 @@ _NeedingRoom = (
     | orders.AskAbandon
     | payment_orders.AskPayment
     | payment_orders.AskLapsed
+    | AskForward
     | hosts.KeepNotes
     | hosts.KeepAliases
     | ShowPastHtlcs
@@ -135,6 +138,9 @@ class Member:
         self.preimages = PreimageOpener(membership, secrets, self.claiming, self.judging.gate)
         self.payments = Payments(membership, judge, signing, self.claiming.has_preimage, self.judging.gate)
         self.follower.listeners.append(self.payments.ends.certified)
+        self.forwards = Forwards(
+            membership, judge, self.judging, self.claiming, self.exits.is_wanted, standing
+        )
         self.chain: SharedChain | None = None
         """The exchange with its fellows about the chain, once the node's process has started it."""
         self.knows_rules = sign_verdict(
@@ -209,6 +215,7 @@ class Member:
             back=self.coming_back.request(),
             relays=self.claiming.broadcasts.relays,
             dealers=self.judging.dealers(),
+            forward_terms=self.forwards.terms(turn.now),
         )
 
     def _terms(self) -> Report:
@@ -287,6 +294,8 @@ class Member:
                 return self.judging.ask_abandon(order, turn)
             case payment_orders.AskPayment():
                 return self.payments.ask_payment(order, turn)
+            case AskForward():
+                return self.forwards.ask(order, turn)
             case payment_orders.AskLapsed():
                 return self.payments.ask_lapsed(order)
             case payment_orders.ShowEnded():

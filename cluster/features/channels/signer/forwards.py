@@ -1,0 +1,125 @@
+"""A member's verdicts on forwards. Each is judged anew, by the certified state, the present policy and its own view."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from cluster.features.channels.protocol.addresses import Standing
+from cluster.features.channels.protocol.forwards import AskForward, ForwardTerms, check_expiries, exposure_of
+from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, Judged
+from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.decisions import ForwardsBegun
+from cluster.features.channels.signer.judging import Judging
+from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.revocations import check_current
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.signer.judge.judgement import Judge
+from lightning.log.certificates import sign_verdict
+from lightning.log.closing_duty import reason_to_close
+from lightning.log.forwarding import waiting
+from lightning.log.receiving import active_channel
+from lightning.log.state import Channel
+from lightning.sightings import Sight
+from lightning.values import Refusal
+from policy.judging import channel_tags as tags
+from policy.judging.forwards import forward_violations, joint_rule, stop_violations
+from policy.profile.profile import Profile
+
+
+class Forwards:
+    """Judges one wallet's forwards. It asks no owner, and books nothing, since more comes in than goes out."""
+
+    def __init__(
+        self,
+        membership: Membership,
+        judge: Judge,
+        judging: Judging,
+        claiming: Claiming,
+        is_exiting: Callable[[bytes], bool],
+        standing: Callable[[], Standing],
+    ) -> None:
+        self._membership, self._judge, self._claiming = membership, judge, claiming
+        self._gate, self._decisions = judging.gate, judging.decisions
+        self._is_exiting, self._standing = is_exiting, standing
+
+    @property
+    def _profile(self) -> Profile | None:
+        return self._judge.profiles.profile_for(self._membership.wallet_id)
+
+    def terms(self, now: Now) -> ForwardTerms | None:
+        """Return what the host needs in order to foresee this member's verdicts, or None if forwarding is off."""
+        if (rule := joint_rule(self._profile)) is None:
+            return None
+        stopped = None
+        try:
+            self._check_wallet()
+            self._verified_sight(now)
+        except Refusal as refusal:
+            stopped = str(refusal.tag), refusal.reason[:500]
+        return ForwardTerms(rule.channels, rule.open_sats, rule.fee_sats, rule.fee_share, stopped)
+
+    def ask(self, order: AskForward, turn: Turn) -> Judged:
+        """Approve a forward, or raise Refusal."""
+        membership, state = self._membership, self._membership.state
+        if state.forwarding(order.forward) is None:
+            raise Refusal(BEHIND, "this member's certified state has no such forward")
+        forward = waiting(state, order.forward).forward
+        for tag, text in forward_violations(joint_rule(self._profile), exposure_of(state, forward)):
+            raise Refusal(tag, text)
+        self._check_wallet()
+        sight = self._verified_sight(turn.now)
+        check_expiries(forward, sight.tip)
+        for key in forward.channels:
+            self._check_channel(active_channel(state, key), sight)
+        if shortage := self._gate.shortage_for_forwards():
+            raise Refusal(tags.ROUTING_IN_TIME, shortage)
+        if not self._decisions.has_forwarded:
+            self._decisions.store(ForwardsBegun(), turn)
+        return Judged(sign_verdict(membership.group, forward, membership.index, membership.sign))
+
+    def _check_wallet(self) -> None:
+        membership, group = self._membership, self._membership.group
+        for tag, text in stop_violations(self._profile, self._judge.frozen(membership.wallet_id)):
+            raise Refusal(tag, text)
+        # The step `members` waits for every forward, so new ones could keep the old members in place.
+        if group.sharings and group.sharings[-1].epoch != group.epoch:
+            raise Refusal(
+                tags.NO_ROUTING, "the wallet's members are being changed; wait until that has ended"
+            )
+        for key in group.members:  # this member cannot choose with whose verdicts its own is used
+            self._check_trusted(key)
+        if group.network == "mainnet" and not (standing := self._standing()).can_do_without_host:
+            reason = f"on mainnet, nothing is forwarded while {standing.advice(membership.roster.name_of)}"
+            raise Refusal(tags.LINKS, reason)
+
+    def _check_trusted(self, key: bytes) -> None:
+        if self._judge.suspensions.fault(key, self._membership.wallet_id):
+            name = self._membership.roster.name_of(key)
+            raise Refusal(
+                tags.NO_ROUTING, f"`{name}`, a member or a channel's dealer, is suspended or removed"
+            )
+
+    def _verified_sight(self, now: Now) -> Sight:
+        sight = self._claiming.fresh_sight(now)
+        if sight is None or self._gate.on_chain is None:
+            raise Refusal(NOT_READY, "this member has no fresh view of the chain; see `assent status`")
+        needs_backend = self._membership.group.network == "mainnet"
+        if not sight.checks_witnesses or (needs_backend and not self._claiming.backend_checks_witnesses):
+            reason = "a preimage on the chain could be kept from this member; give it Bitcoin nodes or Bitcoin Core"
+            raise Refusal(tags.ROUTING_WITNESSES, f"{reason} with `assent chain use URL --node`")
+        return sight
+
+    def _check_channel(self, channel: Channel, sight: Sight) -> None:
+        membership, trace, name = self._membership, sight.traces.get(channel.id), channel.id.hex()[:16]
+        check_current(membership, channel.id)
+        # A hostile dealer can take its channel, and forwards would fill that from the others.
+        self._check_trusted(channel.proposal.book.dealer)
+        if trace is None or trace.watch.terms != channel.terms:
+            raise Refusal(NOT_READY, f"this member has not yet scanned the chain for channel {name}")
+        if trace.has_gap or trace.funding is None or trace.closing is not None:
+            raise Refusal(
+                tags.ROUTING_IN_TIME, f"this member does not see the coin of channel {name} unspent"
+            )
+        if self._is_exiting(channel.id) or reason_to_close(membership.group, membership.state, channel):
+            raise Refusal(tags.ROUTING_IN_TIME, f"channel {name} is about to close")
