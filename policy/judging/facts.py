@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -14,6 +15,9 @@ from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from taproot import Locks, Network, OutPoint, Spend
+
+if TYPE_CHECKING:
+    from policy.judging.loops import Debts
 
 NO_CHAIN = "this node has no chain backend"
 
@@ -204,6 +208,9 @@ class Facts(Struct, frozen=True, dict=True):
     """Why the paid offer needs a grant or the owner's approval even if `grants` has none for it, or ""."""
     is_signer_payee: bool = False
     """True only while finding the freezes and notices that the signer of an offer's invoice causes."""
+    debts: Debts | None = None
+    is_loan: bool = False
+    """Set by `judge` for a loop out that `channels.loop_out` decides in place of tiers and budgets."""
 
     @property
     def height(self) -> int | None:

@@ -32,6 +32,10 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
     An approval satisfies only a tier's `ask`. All other rules still apply to an approved spend.
     """
+    if isinstance(facts.spend, Spend) and facts.spend.channel_payment and facts.spend.channel_payment.loop:
+        from policy.judging.loops import lent_terms
+
+        facts = replace(facts, is_loan=lent_terms(profile, facts.spend) is not None)
     if _pays_offer(facts.spend):
         from policy.judging.offers import with_signer  # imported late: most wallets have no channels
 

@@ -16,6 +16,7 @@ from policy.judging.facts import Facts
 from policy.judging.registry import RULES, Check
 from policy.judging.role_waits import with_role_wait
 from policy.judging.rules import Finding
+from policy.profile.actions import Action
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.verdict import Outcome, Reason
 from taproot import Spend
@@ -71,7 +72,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
 def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     """Run the rules that apply to every spend, and return their findings."""
     reasons: list[Reason] = []
-    for tag, check in _checks_for(facts.spend):
+    for tag, check in _checks_for(facts):
         before = len(reasons)
         try:
             for finding in check(profile, facts):
@@ -83,11 +84,11 @@ def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     return reasons
 
 
-def _checks_for(spend: object) -> tuple[tuple[str, Check], ...]:
-    if isinstance(spend, Spend) and spend.channel_payment is not None:
-        from policy.judging.payments import CHECKS  # imported late: most wallets have no channels
+def _checks_for(facts: Facts) -> tuple[tuple[str, Check], ...]:
+    if isinstance(facts.spend, Spend) and facts.spend.channel_payment is not None:
+        from policy.judging.payments import BUDGETS, CHECKS  # imported late: most wallets have no channels
 
-        return CHECKS
+        return tuple(row for row in CHECKS if row[0] not in BUDGETS) if facts.is_loan else CHECKS
     return _CHECKS
 
 
@@ -142,6 +143,8 @@ class Tiers(Struct, frozen=True):
 
 def matching_tiers(profile: Profile, facts: Facts) -> Tiers:
     """Find the first tier that matches a spend. A profile without tiers leaves the decision to its parent, if any."""
+    if facts.is_loan:
+        return Tiers(Tier("channels.loop_out", (), (), Action(), 0))
     if not profile.tiers and profile.base is not None:
         return Tiers(None)
     if not profile.tiers:

@@ -7,6 +7,7 @@ from typing import TypeAlias
 
 from policy.judging import channel_tags as tags
 from policy.judging.facts import Facts
+from policy.judging.loops import LOOP_CHECKS
 from policy.judging.registry import RULES, Check
 from policy.judging.rules import Finding, Findings
 from policy.profile.profile import Profile
@@ -20,6 +21,11 @@ _OF_TRANSACTIONS = frozenset({
     "policy-fee-rate-max", "policy-fee-rate-min", "policy-intent-coin",
 })  # fmt: skip
 """The rules that a payment is exempt from. An intent needs no coin, since any two quorums share an honest member."""
+
+BUDGETS = frozenset(
+    {"policy-blocks-between", *(tag.name for tag in RULES if tag.name.startswith("policy-velocity-"))}
+)
+"""The rules that a loop out under `channels.loop_out` is exempt from."""
 
 _PaymentCheck: TypeAlias = Callable[[Profile, Facts, ChannelPayment], Findings]
 
@@ -89,5 +95,6 @@ CHECKS: tuple[tuple[str, Check], ...] = (
     (tags.INVOICE_TWICE, _as_rule(_once)),
     (tags.PAYMENT_FEE, _as_rule(_fee)),
     (tags.PAYMENT_EXPIRY, _as_rule(_expiry)),
+    *LOOP_CHECKS,
 )
 """The tag and the check of each rule that applies to every payment through channels."""

@@ -47,6 +47,11 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = U
             f"pay {msats(invoice.amount_msat)} to {place(spend.outputs[0])}",
             "  a Lightning invoice, paid through this wallet's channels",
             *_payee_lines(invoice),
+            *(
+                [f"  a loop out; NOT PROVEN: that {sats(payment.loop.owed_sats)} comes back on chain"]
+                if payment.loop
+                else []
+            ),
             *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
             f"routing fee: at most {msats(payment.max_fee_msat)}",
             f"leaves the wallet at most: {msats(invoice.amount_msat + payment.max_fee_msat)} ({spend.network.value})",

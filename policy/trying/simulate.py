@@ -107,6 +107,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             lockups=lockups,
             paid_by_channel=frozenset(paid.setdefault(wallet, set()) & {out.payee for out in spend.outputs}),
             intent_paid_by=None,
+            debts=None,
             # The height of the time is not stored, so the limit on a payment's last block is not tried.
             assumed_tip=None if spend.channel_payment is None else spend.channel_payment.last_block - 1,
             open_swaps=open_swaps.setdefault(wallet, {}),
@@ -123,11 +124,17 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             if spend.channel_payment is None:
                 books[wallet] = book.with_booking(booking)
                 _lock(facts, lockups, open_swaps[wallet])
-            elif not event.has_failed:
+            elif not event.has_failed and not _is_lent(profile, facts):
                 books[wallet] = _with_payment(book, booking)
                 paid[wallet].add(spend.outputs[0].payee)
     surprises.sort(key=lambda surprise: (-surprise.would, surprise.said, surprise.at_ms))
     return Report(len(history), dict(said), dict(would), tuple(surprises))
+
+
+def _is_lent(profile: Profile, facts: Facts) -> bool:
+    from policy.judging.loops import lent_terms  # imported late: most wallets have no channels
+
+    return lent_terms(profile, facts.spend) is not None
 
 
 def _would_be_asked(profile: Profile, facts: Facts) -> bool:

@@ -122,6 +122,9 @@ INVOICE_ROUTE = Field(201, "InvoiceRecord", "route", str)
 TOKEN_APP: Field[tuple[bytes, int, int]] = Field(206, "TokenRecord", "app", tuple[bytes, int, int])
 """Makes a token an NWC connection: the app's public key, its daily sum and its fee cap, both in satoshis."""
 
+PAYMENT_LENT = Field(215, "PaymentBooked", "lent", bool)
+"""Marks a loop out that counts against `channels.loop_out`, and against no budget."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -144,6 +147,7 @@ FIELDS: tuple[Field[Any], ...] = (
     SHOWN_ADDRESS,
     INVOICE_ROUTE,
     TOKEN_APP,
+    PAYMENT_LENT,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import astuple, replace
 
-from cluster.protocol.messages.tails import PAYMENT_ASKED, ROWS_ASKED, marked
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT, ROWS_ASKED, marked
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import Suspended
@@ -23,6 +24,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject
 from policy.budget.tally import MINUTE_MS, Paid, Tally, rolled_up
 from policy.judging.facts import Facts
+from policy.judging.loops import Debts
 from taproot import is_lightning_payee
 
 MAX_ROWS = 2_000
@@ -40,9 +42,13 @@ class _Wallet:
     tally: Tally | None = None
     tally_since_ms: int = 0
     is_over: Callable[[PaymentBooked], bool] = lambda booked: False
+    debts: Callable[[Now], Debts | None] = lambda now: None
+
+    def budgeted(self) -> Iterator[PaymentBooked]:
+        return (booked for booked in self.open.values() if not PAYMENT_LENT.get(booked))
 
     def open_before(self, at_ms: int) -> Iterator[Paid]:
-        old = (booked for booked in self.open.values() if booked.budget_ms < at_ms)
+        old = (booked for booked in self.budgeted() if booked.budget_ms < at_ms)
         return (_row(booked) for booked in old if not self.is_over(booked))
 
 
@@ -68,6 +74,10 @@ class PaidByChannel:
     def follow_log(self, wallet_id: bytes, is_over: Callable[[PaymentBooked], bool]) -> None:
         """Take the function that tells whether the wallet's log can no longer pay an open booking."""
         self._of(wallet_id).is_over = is_over
+
+    def follow_debts(self, wallet_id: bytes, debts: Callable[[Now], Debts]) -> None:
+        """Take the function that tells what the wallet's loop outs owe."""
+        self._of(wallet_id).debts = debts
 
     def suspended_after(self, booked: PaymentBooked) -> list[bytes]:
         """Return the identity keys of the parties that were suspended after an open payment was booked."""
@@ -111,7 +121,7 @@ class PaidByChannel:
         wallet = self._of(wallet_id)
         before, wallet.open[booked.request_id] = wallet.open.get(booked.request_id), booked
         self._suspended_before.setdefault(booked.request_id, len(self._suspended))
-        if wallet.tally is not None:
+        if wallet.tally is not None and not PAYMENT_LENT.get(booked):
             if before is not None:
                 wallet.tally.remove(_row(before))
             wallet.tally.add(_row(booked), booked.height)
@@ -125,6 +135,8 @@ class PaidByChannel:
         if booked is None:
             return
         del self._suspended_before[request_id]
+        if PAYMENT_LENT.get(booked):
+            return
         if wallet.tally is not None:
             wallet.tally.remove(_row(booked))
         if leaving_sats is not None:
@@ -151,7 +163,7 @@ class PaidByChannel:
                 older = [each for each in stored if isinstance(each, PaymentsRolledUp) and each not in held]
                 rolled, wallet.tally_since_ms = [*older, *rolled], 0
             wallet.tally = Tally(rolled_up((*(row for each in rolled for row in _rows(each)), *wallet.fresh)))
-            for booked in wallet.open.values():
+            for booked in wallet.budgeted():
                 wallet.tally.add(_row(booked), booked.height)
         wallet.tally.ahead_ms, wallet.tally.open_before = ahead_ms, wallet.open_before
         return wallet.tally
@@ -171,7 +183,7 @@ class PaidByChannel:
         """Return True if this node approved a request, and has not seen it fail."""
         return self.unfailed(payment_hash) == request_id
 
-    def known_of(self, facts: Facts, subject: Subject) -> Facts:
+    def known_of(self, facts: Facts, subject: Subject, now: Now) -> Facts:
         """Add to a request's facts what payments through channels have used: invoices, payees, intent, budgets."""
         spend, wallet_id = subject.spend, subject.wallet.wallet_id
         lockups = dict(facts.lockups)
@@ -194,6 +206,8 @@ class PaidByChannel:
             book = dataclasses.replace(
                 book, payments=book.payments.with_open_made(clock.now_ms, facts.height)
             )
+        if spend.channel_payment is not None and spend.channel_payment.loop is not None:
+            facts = replace(facts, debts=self._of(wallet_id).debts(now))
         return replace(facts, book=book, lockups=lockups, paid_by_channel=paid, intent_paid_by=used_by)
 
     def _find(self, mark: bytes) -> Iterator[Body]:

@@ -294,7 +294,7 @@ class PolicyJudge(Timekeeper):
             open_swaps=self.swaps.open_of(wallet.wallet_id),
             funds_channel=bool(self._gated(subject).funding),
         )
-        return facts if self.paid is None else self.paid.known_of(facts, subject)
+        return facts if self.paid is None else self.paid.known_of(facts, subject, now)
 
     def _needs_grant(self, subject: Subject) -> str:
         """Return why no tier alone may pay this offer. Otherwise revoking or losing a grant would lift its limit."""

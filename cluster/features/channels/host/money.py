@@ -13,11 +13,13 @@ from cluster.features.channels.host.htlcs import PayerSide
 from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.paying.returns import Returns
 from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
+from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
     AskInvoices,
@@ -56,6 +58,7 @@ class Money:
         self._receiver = Receiver(wallet, self.invoices, self._unstored)
         self._fees = FeeFollower(wallet)
         self.settlements = Settlements(wallet)
+        self._returns = Returns(wallet)
         self._refill_at_ms = 0
         self._has_run = False
         self._held: list[tuple[Message, tuple[InvoiceNews, ...]]] = []
@@ -68,7 +71,7 @@ class Money:
     @property
     def is_busy(self) -> bool:
         """True while something waits for members or a short timer."""
-        return self._wallet.opener.is_busy or self.payer.is_busy or bool(self._held)
+        return self._wallet.opener.is_busy or self.payer.is_busy or bool(self._held or self._returns.jobs)
 
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
@@ -77,6 +80,8 @@ class Money:
             self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
             send_news(wallet, message, blank_news(wallet))
             return None
+        if isinstance(asks, ShowReturn):
+            return self._returns.show(asks, message)
         if isinstance(asks, AskReceipts):
             return self._send_receipts(asks.after, message)
         if isinstance(asks, AskQuote):
@@ -121,6 +126,7 @@ class Money:
             self._wallet.log.wake()
         with self.invoices.stored_together(), self.invoices.receipts.stored_together():
             self._wallet.opener.run(now_ms)
+        self._returns.run()
         return self.payer.run(now_ms)
 
     def end_turn(self) -> None:

@@ -30,14 +30,16 @@ def blinded_obstacle(wallet: WalletParts) -> Refusal | None:
     older = [wallet.members.name(i) for i, revision in enumerate(revisions) if 0 < revision < TAIL_REVISION]
     if not older or sum(revision >= TAIL_REVISION for revision in revisions) >= wallet.group.w:
         return None
-    need = f"offers and blinded invoices need {wallet.group.w} members with Assent 0.14 or later"
+    need = f"offers, blinded invoices and loop outs need {wallet.group.w} members with Assent 0.14 or later"
     return Refusal(PayTrouble.INVOICE, f"{need}; upgrade {', '.join(older)}")
 
 
 def send_news(wallet: WalletParts, to: Message | bytes, news: News) -> bool:
     """Answer a message, or send news unasked to the client with this identity. Return False if it is too large."""
     revision = wallet.context.versions.revision(to if isinstance(to, bytes) else to.header.sender)
-    if news.offer_reply:  # its client may not have greeted since the host restarted
+    if (
+        news.offer_reply or news.returned or news.unreturned
+    ):  # its client may not have greeted since the host restarted
         revision = TAIL_REVISION
     turn, body = wallet.context.turn, ChannelPayload(encode_for(news, revision))
     with suppress(ValueError):

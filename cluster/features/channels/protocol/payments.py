@@ -149,6 +149,7 @@ PaymentAsks = (
     | RestoreInvoices
     | CancelInvoices
     | ConfirmBooked
+    | ShowReturn
 )
 
 
@@ -263,4 +264,4 @@ class News(Value, frozen=True):
 class PaymentRequest(Value, frozen=True):
     """The payload of `Kind.CHANNEL_PAYMENTS`."""
 
-    asks: PaymentAsks | FetchInvoice | ShowReturn
+    asks: PaymentAsks | FetchInvoice

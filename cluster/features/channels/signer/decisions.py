@@ -12,6 +12,7 @@ from lightning.log import returning
 from lightning.log.state import Channel, Forward, Proposal
 from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
 from taproot import OutPoint
+from taproot.spend import LoopTerms
 
 
 class Approved(Value, frozen=True, tag="approved"):
@@ -61,6 +62,32 @@ class ForwardsBegun(Value, frozen=True, tag="forwards"):
 _Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsBegun
 
 
+class Loan(Value, frozen=True, tag="loan"):
+    """The loop out with the request `id`. A later record replaces it. Its times are on the policy clock.
+
+    `cost_ms` is None until the payment ends. `claim` is the txid that paid it back, with `raised_sats` more in fees.
+    """
+
+    id: Bytes32
+    payment_hash: Bytes32
+    terms: LoopTerms
+    owed_sats: Sats
+    cost_sats: Sats
+    cost_ms: U63 | None = None
+    claim: Bytes32 | None = None
+    raised_sats: Sats = 0
+    raised_ms: U63 = 0
+
+
+class Forgiven(Value, frozen=True, tag="forgiven"):
+    """The owner gave up the debts that this member cannot know. `gap` names the events that hid them."""
+
+    gap: bytes
+
+
+Made = Approved | Abandoned | SignedSpend | SpendEnded | Loan | Forgiven
+
+
 class Decision(Value, frozen=True):
     """The payload of `channel-verdict`."""
 
@@ -76,6 +103,8 @@ class Decisions:
         self.abandoned: set[bytes] = set()
         self.signed: dict[bytes, SignedSpend] = {}
         self.ended: dict[bytes, SpendEnded] = {}
+        self.loans: dict[bytes, Loan] = {}
+        self.forgiven_gap = b""
         self.has_forwarded = False
 
     def store(self, made: _Made, turn: Turn) -> None:
@@ -96,12 +125,20 @@ class Decisions:
                 self.signed[made.txid] = made
             case SpendEnded():
                 self.ended[made.txid] = made
+            case Loan():
+                self.loans[made.id] = made
+                if made.cost_ms is not None and not (made.owed_sats or made.cost_sats or made.claim):
+                    del self.loans[made.id]
+            case Forgiven():
+                self.forgiven_gap = made.gap
             case ForwardsBegun():
                 self.has_forwarded = True
 
     def needs(self, entry: Body) -> bool:
-        """Return False for a verdict that never entered the log and no longer can."""
+        """Return False for a verdict that never entered the log and no longer can, and for a replaced loan."""
         made = decode(entry.payload, Decision).made if isinstance(entry, ChannelVerdictRecord) else None
+        if isinstance(made, Loan):
+            return self.loans.get(made.id) == made
         return (
             not isinstance(made, Approved) or self.has_entered(made.proposal) or self.may_enter(made.proposal)
         )

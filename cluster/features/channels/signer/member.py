@@ -14,6 +14,7 @@ from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
 from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
+from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import Done, Order, Reply
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
@@ -24,6 +25,7 @@ from cluster.features.channels.signer.following import Follower
 from cluster.features.channels.signer.forwards import Forwards
 from cluster.features.channels.signer.hosts import Hosts
 from cluster.features.channels.signer.judging import Judging
+from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.older import check_upgrade
@@ -90,6 +92,7 @@ _NeedingRoom = (
     | hosts.KeepNotes
     | hosts.KeepAliases
     | ShowPastHtlcs
+    | ShowReturn
 )
 """What makes a member store or promise something new, besides an entry."""
 
@@ -136,7 +139,10 @@ class Member:
         self.hosts = Hosts(membership, secrets, judge, self.judging)
         self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
         self.preimages = PreimageOpener(membership, secrets, self.claiming, self.judging.gate)
-        self.payments = Payments(membership, judge, signing, self.claiming.has_preimage, self.judging.gate)
+        self.loans = Loans(membership, judge, self.judging.decisions, self.judging.gate)
+        self.payments = Payments(
+            membership, judge, signing, self.claiming.has_preimage, self.judging.gate, self.loans
+        )
         self.follower.listeners.append(self.payments.ends.certified)
         self.forwards = Forwards(
             membership, judge, self.judging, self.claiming, self.exits.is_wanted, standing
@@ -300,6 +306,8 @@ class Member:
                 return self.payments.ask_lapsed(order)
             case payment_orders.ShowEnded():
                 return self.payments.ends.show(order, turn)
+            case ShowReturn():
+                return self.loans.show(order, turn)
             case orders.AskClose():
                 self.judging.check_close(order.channel, order.request, turn, force=False)
                 return Done()

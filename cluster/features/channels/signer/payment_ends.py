@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Done
 from cluster.features.channels.protocol.payment_orders import ShowEnded
 from cluster.features.channels.protocol.subjects import payment_of
+from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
@@ -31,9 +32,10 @@ class PaymentEnds:
         paid: PaidByChannel,
         signing: SigningHandler,
         has_preimage: Callable[[bytes], bool],
+        loans: Loans,
     ) -> None:
         self._membership, self._paid, self._signing = membership, paid, signing
-        self._has_preimage = has_preimage
+        self._has_preimage, self._loans = has_preimage, loans
         self._open = paid.open_of(membership.wallet_id)
         self._payments: dict[bytes, Payment] = {}
         self._held: tuple[State | None, frozenset[Payment]] = None, frozenset()
@@ -101,7 +103,8 @@ class PaymentEnds:
         if results:
             turn.store(PaymentsEnded(turn.now.wall_ms, tuple(results.values())), self._membership.wallet_id)
             self._missed = None, ()
-            for key in results:
+            for key, _, leaving_sats in results.values():
+                self._loans.end(key, leaving_sats or 0, turn)
                 del self._payments[key]
 
     def _leaving_sats(self, end: End) -> int | None:

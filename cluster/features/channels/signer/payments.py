@@ -10,6 +10,7 @@ from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, Judged
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskLapsed, AskPayment, PaymentJudged
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.payment_ends import PaymentEnds
 from cluster.features.channels.signer.payment_quorums import PaymentQuorums
@@ -17,7 +18,7 @@ from cluster.features.channels.signer.payment_withdrawals import Withdrawals
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request, SignedMessage
-from cluster.protocol.messages.tails import PAYMENT_ASKED, marked
+from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT, marked
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import is_order
@@ -46,12 +47,13 @@ class Payments:
         signing: SigningHandler,
         has_preimage: Callable[[bytes], bool],
         gate: FundingGate,
+        loans: Loans,
     ) -> None:
-        self._gate = gate
+        self._gate, self._loans = gate, loans
         self._membership, self._judge, self._paid = membership, judge, judge.with_payments()
         self._tickets, self._verdicts = signing.tickets, signing.verdicts
         self._quorums = PaymentQuorums(membership, judge, signing.orders)
-        self.ends = PaymentEnds(membership, self._paid, signing, has_preimage)
+        self.ends = PaymentEnds(membership, self._paid, signing, has_preimage, loans)
         self._withdrawals = Withdrawals(membership, judge, signing, self.ends)
 
     def ask_payment(self, order: AskPayment, turn: Turn) -> PaymentJudged:
@@ -205,6 +207,7 @@ class Payments:
         )
         booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(approvals)))
         booked = marked(booked, PAYMENT_ASKED, is_set=judgement.asked)
+        booked = marked(booked, PAYMENT_LENT, is_set=self._loans.lend(subject, turn))
         turn.store(booked, self._membership.wallet_id)
         return booked
 

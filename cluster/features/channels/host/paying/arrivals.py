@@ -216,7 +216,7 @@ class Arrivals:
                 news.setdefault(pending.client, []).append(lapsed)
             else:
                 pending.ask_at_ms = wallet.context.now_ms + 5 * RESEND_MS
-                obstacle = blinded_obstacle(wallet) if pending.invoice.is_blinded else None
+                obstacle = blinded_obstacle(wallet) if pending.needs_release_14 else None
                 pending.trouble = shown(obstacle or wallet.rounds.failure(answers, wallet.group.w))
         for client, told in news.items():
             self._teller.send(client, told)

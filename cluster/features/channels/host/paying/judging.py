@@ -169,7 +169,7 @@ class Judging:
             self._ledger.stop(pending, reason)
         elif has_room and self._desk.open_job(pending.request, self._wallet.context.turn):
             pending.progress, pending.ask_at_ms = Progress.UNDECIDED, 0
-            pending.trouble = _older_approvers(self._wallet) if pending.invoice.is_blinded else None
+            pending.trouble = _older_approvers(self._wallet) if pending.needs_release_14 else None
             self._teller.note(pending)
             self._wallet.log.wake()
         else:
@@ -178,7 +178,11 @@ class Judging:
     def _why_unpayable(self, pending: Pending) -> Refused | None:
         """Return why a payment would fail even if people approved it, so that they are not asked in vain."""
         try:
-            quote(self._wallet, AskQuote(pending.invoice.text, pending.payment.max_fee_msat))
+            quote(
+                self._wallet,
+                AskQuote(pending.invoice.text, pending.payment.max_fee_msat),
+                pending.ordered.channel,
+            )
         except Refusal as refusal:
             return shown(refusal) if refusal.tag in _UNPAYABLE else None
         return None

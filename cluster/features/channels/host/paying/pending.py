@@ -16,7 +16,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from lightning.log.state import Payment
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
-from taproot.spend import Invoice
+from taproot.spend import ChannelPayment, Invoice
 
 TRY_FOR_MS = 60_000
 """How long the host asks members for verdicts, and then how long it starts new attempts."""
@@ -28,7 +28,7 @@ class Pending:
 
     request: Message
     payment: Payment
-    invoice: Invoice
+    ordered: ChannelPayment
     progress: Progress = Progress.JUDGING
     verdicts: tuple[PaymentVerdict, ...] = ()
     preimage: bytes | None = None
@@ -46,6 +46,16 @@ class Pending:
     """The members that approved its job, and then gave no verdict."""
     channel: bytes = b""
     """The channel that it last used or waited for, if the wallet has several."""
+
+    @property
+    def invoice(self) -> Invoice:
+        """The invoice that it pays."""
+        return self.ordered.invoice
+
+    @property
+    def needs_release_14(self) -> bool:
+        """True if older members and approvers cannot read its order."""
+        return bool(self.invoice.is_blinded or self.ordered.loop or self.ordered.channel)
 
     @property
     def id(self) -> bytes:
@@ -71,7 +81,7 @@ def read_pending(wallet: Wallet, request: Message) -> Pending:
     except BadRequest as bad:
         raise Refusal(PayTrouble.BAD_REQUEST, f"the request is no valid order to pay: {bad}") from None
     assert subject.spend.channel_payment is not None
-    return Pending(request, payment, subject.spend.channel_payment.invoice)
+    return Pending(request, payment, subject.spend.channel_payment)
 
 
 def trouble(tag: str, reason: str) -> Refused:

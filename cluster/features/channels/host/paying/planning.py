@@ -49,12 +49,12 @@ class Later(Refusal):
         self.channel_ids = channel_ids
 
 
-def quote(wallet: WalletParts, asked: AskQuote) -> Quote:
+def quote(wallet: WalletParts, asked: AskQuote, only: bytes | None = None) -> Quote:
     """Return what the routes cost that would be tried first. Raise Refusal if there are none."""
     wish, state = wish_of(wallet, asked), wallet.records.state
     channels = [channel for channel in state.channels if _takes_htlcs(wallet, channel)]
     hops = [first_hop(channel)._replace(slots=MAX_HTLCS) for channel in channels]
-    routes = plan(wallet, state, wish, hops, Failed())
+    routes = plan(wallet, state, wish, hops, Failed(), only)
     blocks = max(route.expiry for route in routes) - wish.tip
     return Quote(sum(route.fee_msat for route in routes), len(routes), blocks)
 
@@ -108,16 +108,27 @@ def first_hop(channel: Channel) -> FirstHop:
 
 
 def plan(
-    wallet: WalletParts, state: State, wish: Wish, hops: Sequence[FirstHop], failed: Failed
+    wallet: WalletParts,
+    state: State,
+    wish: Wish,
+    hops: Sequence[FirstHop],
+    failed: Failed,
+    only: bytes | None = None,
 ) -> list[Route]:
-    """Return routes over `hops`. Raise Later if our channels may have some soon, and otherwise Refusal."""
+    """Return routes over `hops`, or `only` that channel. Raise Later if there may be some soon, or else Refusal."""
     graph = wallet.context.graph
+    if only is not None:
+        hops = [hop for hop in hops if hop.channel_id == only]
+        if all(channel.id != only for channel in open_channels(wallet, state)):
+            raise Refusal(
+                PayTrouble.NO_CHANNEL, f"channel {only.hex()[:16]} is not open; see `assent channel list`"
+            )
     if not any(hop.spendable_msat for hop in hops):
         _check_open(open_channels(wallet, state))
     try:
         return find_routes(graph, wish, hops, failed)
     except NoRoute as now:
-        hoped = hoped_for(wallet, state)
+        hoped = [hop for hop in hoped_for(wallet, state) if only in {None, hop.channel_id}]
         if {hop[:3] for hop in hoped} == {hop[:3] for hop in hops} and all(
             h.slots == MAX_HTLCS for h in hops
         ):

@@ -234,7 +234,9 @@ class Sending:
             if not attempts.left_msat:
                 return []
             self._check_time(pending, attempts)
-            if (routes := self._routes(held, attempts, room)) and len(room.state.channels) > 1:
+            if (routes := self._routes(held, attempts, room, pending.ordered.channel)) and len(
+                room.state.channels
+            ) > 1:
                 pending.channel = routes[0].channel_id
             return self._send(pending, attempts, routes)
         except Later as later:
@@ -267,7 +269,7 @@ class Sending:
             raise Refusal(tag, f"{waits.reason[:300]} (the payment waited {TRY_FOR_MS // 1_000} s)")
         raise Refusal(PayTrouble.TIMEOUT, f"no attempt succeeded within {TRY_FOR_MS // 1_000} s")
 
-    def _routes(self, held: Paying, attempts: Attempts, room: _Room) -> list[Route]:
+    def _routes(self, held: Paying, attempts: Attempts, room: _Room, only: bytes | None) -> list[Route]:
         """Return routes for all that is left, and reserve their capacity. Return none if it is not this one's turn."""
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         if room.is_full:
@@ -288,7 +290,7 @@ class Sending:
         )
         room.vain_searches, attempts.failed.work = room.vain_searches + 1, 0
         try:
-            routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed)
+            routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed, only)
         finally:
             room.work += attempts.failed.work
             attempts.search_at_ms = now_ms + RETRY_MS + attempts.failed.work // _WORK_PER_MS

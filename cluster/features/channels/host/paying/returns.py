@@ -1,0 +1,75 @@
+"""Carries a client's proof of a loop out's return to every member, and their receipts back. It stores nothing."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host.allowances import Allowances
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.paying.pending import trouble
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
+from cluster.features.channels.protocol.orders import NOT_READY, Judged, Refused
+from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.tails import TAIL_REVISION
+from lightning.values import Refusal
+
+WAIT_MS = 3_000
+"""How long a silent member delays the others' receipts."""
+
+MAX_PROOFS, PROOF_EVERY_MS = 32, 200
+
+_SILENT = trouble(Trouble.MEMBERS_ASLEEP, "a member is off or not ready; see `assent status` there")
+_OLDER = trouble(NOT_READY, "a member needs Assent 0.14 or later to take the proof")
+
+
+class Returns:
+    """The proofs for which members' answers are awaited."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet, self._allowances = wallet, Allowances(MAX_PROOFS, PROOF_EVERY_MS)
+        self.jobs: list[Job[None]] = []
+
+    def show(self, proof: ShowReturn, message: Message) -> None:
+        """Begin to ask the members. Raise Refusal if the client asks too often."""
+        client, now_ms = message.header.sender, self._wallet.context.now_ms
+        if not self._allowances.has_left(client, now_ms):
+            raise Refusal(PayTrouble.BUSY, "this client has shown too many proofs; try again in a second")
+        self._allowances.use(client, 1, now_ms)
+        self.jobs.append(self._carry(proof, message))
+
+    def run(self) -> None:
+        """Take the replies that have come."""
+        self.jobs = _advanced(self.jobs)
+
+    def _carry(self, proof: ShowReturn, message: Message) -> Job[None]:
+        wallet, end_ms = self._wallet, self._wallet.context.now_ms + WAIT_MS
+        replies: dict[int, Judged | Refused] = dict.fromkeys(range(wallet.group.n), _SILENT)
+
+        def is_valid(member: int, judged: Judged) -> bool:
+            return member in takers(wallet.group, proof, [judged.verdict])
+
+        def ask(member: int) -> Job[None]:
+            if 0 < wallet.context.versions.revision(wallet.group.members[member]) < TAIL_REVISION:
+                replies[member] = _OLDER
+                return
+            answers = yield from wallet.rounds.ask(proof, Judged, need=1, members=[member], is_valid=is_valid)
+            replies.update({**answers.refused, **answers.good})
+
+        rounds = list(map(ask, replies))
+        while (rounds := _advanced(rounds)) and wallet.context.now_ms < end_ms:
+            yield
+        receipts = tuple(reply.verdict for reply in replies.values() if isinstance(reply, Judged))
+        if why := next((reply for reply in replies.values() if isinstance(reply, Refused)), None):
+            names = ", ".join(
+                wallet.members.name(member) for member, reply in replies.items() if reply == why
+            )
+            why = trouble(why.tag, f"{why.reason[:300]} ({names})")
+        send_news(wallet, message, replace(blank_news(wallet), returned=receipts, unreturned=why))
+
+
+def _advanced(jobs: list[Job[None]]) -> list[Job[None]]:
+    return [job for job in jobs if next(job, True) is None]

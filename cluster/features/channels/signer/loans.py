@@ -1,0 +1,128 @@
+"""What loop outs owe a member, and the three things that free it: a failure, a return and the owner."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES, ShowReturn, receipt_message
+from cluster.features.channels.protocol.orders import NOT_READY, Judged
+from cluster.features.channels.signer.decisions import Decisions, Forgiven, Loan
+from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.features.channels.signer.membership import Membership
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.judgement import Judge
+from lightning.bolt3.tx import Tx
+from lightning.log.steps import Verdict
+from lightning.values import Refusal, encode
+from policy.judging.channel_tags import LOOP_RETURNED
+from policy.judging.loops import Debts, lent_terms, limits_left
+from policy.profile.profile import Profile
+from taproot import OutPoint
+from taproot.reverse_swaps import RETURN_DEPTH, reverse_lockup
+
+
+class Loans:
+    """One wallet's loop outs under `channels.loop_out`. It registers itself with the node's judge."""
+
+    def __init__(self, membership: Membership, judge: Judge, decisions: Decisions, gate: FundingGate) -> None:
+        self._membership, self._judge, self._decisions, self._gate = membership, judge, decisions, gate
+        self._loans = decisions.loans
+        judge.with_payments().follow_debts(membership.wallet_id, self.debts)
+
+    @property
+    def profile(self) -> Profile | None:
+        """The wallet's active policy."""
+        return self._judge.profiles.profile_for(self._membership.wallet_id)
+
+    def debts(self, now: Now) -> Debts:
+        """Return what is owed and what was spent. The cost of an open payment counts in every window."""
+        now_ms, loans = self._judge.budget_time(now), self._loans.values()
+        costs = [(0 if loan.cost_ms is None else now_ms - loan.cost_ms, loan.cost_sats) for loan in loans]
+        costs += [(now_ms - loan.raised_ms, loan.raised_sats) for loan in loans]
+        is_incomplete = self._membership.continuity.is_lost or self._gap() != self._decisions.forgiven_gap
+        return Debts(sum(loan.owed_sats for loan in loans), tuple(costs), is_incomplete)
+
+    def left(self, now: Now) -> tuple[int, int]:
+        """Return how much more this member may lend, and how much more that may cost."""
+        return limits_left(self.profile, self._judge.wallet_facts(self._membership.wallet), self.debts(now))
+
+    def _gap(self) -> bytes:
+        """Return a value that changes when this member joins or comes back, or its part of the sums changes."""
+        group, back = self._membership.group, self._membership.continuity.back
+        first = group.of_epoch(b"")
+        if back is None and self._membership.me in first.members and (first.n, first.w) == (group.n, group.w):
+            return b""
+        return encode((group.n, group.w, back and (back.at_ms, back.lineage)))
+
+    def lend(self, subject: Subject, turn: Turn) -> bool:
+        """Store the debt of a payment that the policy has just approved. Return False if it is no loan."""
+        if (terms := lent_terms(self.profile, subject.spend)) is None:
+            return False
+        payment_hash, cost_sats = (
+            subject.spend.invoices[0].payment_hash,
+            subject.leaving_sats - terms.owed_sats,
+        )
+        self._decisions.store(Loan(subject.request_id, payment_hash, terms, terms.owed_sats, cost_sats), turn)
+        return True
+
+    def end(self, request_id: bytes, leaving_sats: int, turn: Turn) -> None:
+        """Lower a loan to what has provably left the wallet, which is nothing after a failure."""
+        if (loan := self._loans.get(request_id)) is not None:
+            cost_sats, now_ms = max(0, leaving_sats - loan.terms.owed_sats), self._judge.budget_time(turn.now)
+            owed_sats = min(loan.owed_sats, leaving_sats)
+            self._decisions.store(
+                replace(loan, owed_sats=owed_sats, cost_sats=cost_sats, cost_ms=now_ms), turn
+            )
+
+    def forgive(self, turn: Turn) -> None:
+        """Free all debts, known or not, on the owner's word. Costs stay in their window."""
+        now_ms = self._judge.budget_time(turn.now)
+        for loan in [loan for loan in self._loans.values() if loan.owed_sats or loan.cost_ms is None]:
+            self._decisions.store(replace(loan, owed_sats=0, cost_ms=loan.cost_ms or now_ms), turn)
+        self._decisions.store(Forgiven(self._gap()), turn)
+
+    def show(self, proof: ShowReturn, turn: Turn) -> Judged:
+        """Take a proof of return, and sign that this member no longer needs its coin. Raise Refusal if it does."""
+        membership = self._membership
+        held = (
+            it.payment for it in membership.state.payments if it.payment.payment_hash == proof.payment_hash
+        )
+        unpaid = (loan for loan in self._loans.values() if loan.owed_sats and loan.claim is None)
+        if loan := next((loan for loan in unpaid if loan.payment_hash == proof.payment_hash), None):
+            self._take(loan, Tx.parse(proof.lockup, most=MAX_LOCKUP_BYTES), Tx.parse(proof.claim), turn)
+        elif any(held) and self._judge.with_payments().unfailed(proof.payment_hash) is None:
+            raise Refusal(NOT_READY, "the payment has not ended, so this member may still be asked to lend")
+        message = receipt_message(membership.group, proof, membership.index)
+        return Judged(Verdict(membership.index, membership.sign(message)))
+
+    def _take(self, loan: Loan, lockup: Tx, claim: Tx, turn: Turn) -> None:
+        _check_claim(loan, lockup, claim)
+        wallet, txid = self._gate.on_chain, claim.txid()
+        if wallet is None or self._judge.clock_in_doubt:
+            raise Refusal(
+                NOT_READY, "this member lacks a view of the chain or a confirmed clock; see `assent status`"
+            )
+        coin = wallet.coins.get(OutPoint(txid, 0))
+        if coin is None or coin.height is None or self._gate.tip - coin.height + 1 < RETURN_DEPTH:
+            raise Refusal(
+                LOOP_RETURNED,
+                f"this member does not see the claim's coin in the wallet, {RETURN_DEPTH} blocks deep",
+            )
+        if any(other.claim == txid for other in self._loans.values()):
+            raise Refusal(LOOP_RETURNED, "this claim has already paid back another loop out")
+        rest_sats = max(0, loan.owed_sats - claim.outputs[0].sats)
+        raised_sats, now_ms = min(rest_sats, self.left(turn.now)[1]), self._judge.budget_time(turn.now)
+        loan = replace(loan, owed_sats=rest_sats - raised_sats, claim=txid)
+        self._decisions.store(replace(loan, raised_sats=raised_sats, raised_ms=now_ms), turn)
+
+
+def _check_claim(loan: Loan, lockup: Tx, claim: Tx) -> None:
+    # With a second output or a smaller lockup, what is missing would pass for a mining fee.
+    if len(claim.inputs) != 1 or len(claim.outputs) != 1:
+        raise Refusal(LOOP_RETURNED, "a claim must have one input and one output")
+    (txid, vout), script = claim.inputs[0].outpoint, reverse_lockup(loan.terms, loan.payment_hash).script
+    spent = lockup.outputs[vout] if txid == lockup.txid() and vout < len(lockup.outputs) else None
+    if spent is None or spent.script != script or spent.sats < loan.terms.sats:
+        raise Refusal(LOOP_RETURNED, "the claim does not spend the output of this loop out's terms")
