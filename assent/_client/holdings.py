@@ -102,7 +102,7 @@ class HistoryEntry(Struct, frozen=True):
 
     `reverted` marks a deposit that a reorg took back. `payment` is the id of an outgoing transaction's payment.
     It pays `paid_sats` to this many `payees`, of which `payee` names the first: by its name, or else its address.
-    `channel_kind` is `channel-open`, `channel-close` or `channel-fee` for a transaction of a channel, and else "".
+    `channel_kind` is `channel-open`, `channel-close`, `channel-fee`, `loop-out`, or "" if no channel is concerned.
     """
 
     txid: str
@@ -266,10 +266,17 @@ def _with_channels(wallet: SyncedWallet, result: History) -> History:
     with wallet.book.reading():
         channels, lightning = ChannelRows(wallet.ledger), lightning_history(wallet.ledger)
         rows = channels.changes() + channels.unexplained(lightning)
-    kinds = {shown_txid(txid): transfer.kind.value for txid, transfer in channels.transfers.items()}
+    transfers = {shown_txid(txid): transfer for txid, transfer in channels.transfers.items()}
     entries = (
-        replace(entry, channel_kind=kinds[entry.txid], payee="", payees=0, paid_sats=0)
-        if entry.txid in kinds
+        replace(
+            entry,
+            channel_kind=transfer.kind.value,
+            fee_sats=transfer.fee_sats if transfer.payment else entry.fee_sats,
+            payee="",
+            payees=0,
+            paid_sats=0,
+        )
+        if (transfer := transfers.get(entry.txid))
         else entry
         for entry in result.entries
     )

@@ -58,7 +58,7 @@ CHANNEL_SCHEMAS = {
         "": "What is ours in a wallet's channels.",
         "opening_sats": "In channels whose funding needs more confirmations.",
         "open_sats": "In open channels, with the reserves that cannot be sent.",
-        "in_flight_sats": "In our payments that may still fail.",
+        "in_flight_sats": "In our payments that may still fail, and on the way back from a loop out.",
         "closing_sats": "What has yet to return from channels that are closing, before the costs of their closes.",
         "total_sats": "The sum of those four.",
         "total_msat": "That sum without rounding.",
@@ -115,6 +115,14 @@ CHANNEL_SCHEMAS = {
         "amount_msat": "What it asked for. If it was paid, at least this much has arrived.",
         "preimage": "The payer's receipt, or empty if it was cancelled.",
         "route": "The public route that made it, such as `l402:/paid`, or null.",
+    },
+    "EventLoopOut": {
+        "": "A loop out that has ended.",
+        "id": "Its id, which is that of its payment.",
+        "key": "The key with which it was started, if any.",
+        "amount_sats": "The amount of the provider's invoice.",
+        "received_sats": "What has come back on the chain, or 0.",
+        "txid": "The transaction that brought it, or null.",
     },
     "InvoiceList": {
         "": "A page of invoices.",

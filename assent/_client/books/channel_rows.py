@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec import msgpack
 
 from assent._client.books.channels import Position, Positions
+from assent._client.books.loop_outs import claim_transfers
 from assent._client.books.rows import Row, RowKind
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payment_state.ledger import Ledger
@@ -22,6 +23,8 @@ TITLES: dict[str, str] = {
     RowKind.CHANNEL_CLOSE: "moved back from a channel",
     RowKind.CHANNEL_FEE: "cost of closing a channel",
     RowKind.CHANNEL_GAIN: "gained in closing a channel",
+    RowKind.LOOP_OUT: "moved out of a channel by a loop out",
+    RowKind.LOOP_OUT_FEE: "cost of a loop out",
     RowKind.PUSH: "given at a channel's opening",
     RowKind.UNEXPLAINED: "payments or closes of which this client has no record",
 }
@@ -42,6 +45,7 @@ class Transfer(NamedTuple):
     channel: str
     sats: int
     fee_sats: int | None = None
+    payment: bytes = b""
 
 
 class ChannelRows:
@@ -56,6 +60,11 @@ class ChannelRows:
                 self.transfers[txid] = Transfer(RowKind.CHANNEL_CLOSE, channel, tx.change_sats)
             elif position is not None:
                 self.transfers[txid] = Transfer(RowKind.CHANNEL_FEE, channel, 0, -tx.change_sats)
+        for loop, claim, sats in claim_transfers(ledger):
+            channel = loop.offer.channel.hex()
+            self.transfers[claim.txid] = Transfer(
+                RowKind.LOOP_OUT, channel, sats, claim.fee_sats, loop.payment
+            )
 
     def changes(self) -> list[Row]:
         """Return the pushes and the results of closes, oldest first."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
+from assent._client.books.loop_outs import in_transit_msat
 from assent._client.payment_state.channel_accounts import ClosingTx, closing_txs, read_accounts
 from assent._client.payment_state.ledger import Ledger
 from cluster.io.walletdb.database import WalletDb
@@ -24,7 +25,7 @@ class ChannelFunds(Struct, frozen=True):
     Attributes:
         opening_sats: in channels whose funding needs more confirmations.
         open_sats: in open channels, with the reserves that cannot be sent.
-        in_flight_sats: in our payments that may still fail.
+        in_flight_sats: in our payments that may still fail, and on the way back from a loop out.
         closing_sats: what has yet to return from channels that are closing, before the costs of their closes.
         total_sats: the sum of those four, which is `total_msat` rounded down.
     """
@@ -123,6 +124,7 @@ class Positions:
 
     def __init__(self, ledger: Ledger) -> None:
         self.channels = [Position(account, ledger.book) for account in read_accounts(ledger).values()]
+        self._transit_msat = in_transit_msat(ledger)
         placed = [(tx, self._place(tx)) for tx in closing_txs(ledger.book)]
         self.closing = {
             tx.txid: (tx, position) for tx, position in placed if position or not self._is_deposit(tx)
@@ -139,6 +141,9 @@ class Positions:
                 locked_msat = min(rest_msat, position.account.in_flight_msat)
                 msat[stage] += rest_msat - locked_msat
                 in_flight_msat += locked_msat
+        in_flight_msat += self._transit_msat
+        if in_flight_msat < 0:  # the accounts are older than a loop out's payment
+            msat[AccountStage.OPEN], in_flight_msat = max(0, msat[AccountStage.OPEN] + in_flight_msat), 0
         parts = (
             msat[AccountStage.OPENING],
             msat[AccountStage.OPEN],

@@ -26,6 +26,8 @@ class RowKind(StrEnum):
     CHANNEL_CLOSE = "channel-close"
     CHANNEL_FEE = "channel-fee"
     CHANNEL_GAIN = "channel-gain"
+    LOOP_OUT = "loop-out"
+    LOOP_OUT_FEE = "loop-out-fee"
     PUSH = "push"
     UNEXPLAINED = "unexplained"
 

@@ -72,6 +72,9 @@ class RowMaker:
             )
             if transfer is not None:
                 rows = [_transferred(row, transfer) if row.sats == transfer.sats else row for row in rows]
+        elif transfer is not None and (loop_payment := self._index.load(transfer.payment)) is not None:
+            claimed = replace(base, fee_sats=transfer.fee_sats, address=self._own_address(coins[0]))
+            rows, missing = [_transferred(self._named(claimed, loop_payment), transfer)], RowKind.OVERPAID
         elif transfer is not None:
             rows = [_transferred(replace(base, fee_sats=transfer.fee_sats), transfer)]
             rows += (self._deposit(base, tx, coin) for coin in coins if coin.branch == RECEIVE)
@@ -137,6 +140,8 @@ class RowMaker:
             return [row, excess] if entry.overpaid_msat else [row]
         approvers = tuple(said.node for said in payment.channel.verdicts if said.decision == "approve")
         [payee], row = payment.record.outputs, self._named(row, payment)
+        if entry.is_loop_out:
+            row = replace(row, kind=RowKind.LOOP_OUT_FEE)
         return [replace(row, address=node_text(payee.script), name=payee.name, approvers=approvers)]
 
     def _members(self, payment: Payment) -> list[Payment]:
@@ -240,7 +245,7 @@ class RowMaker:
 
 
 def _transferred(row: Row, transfer: Transfer) -> Row:
-    kind, channel, sats, _ = transfer
+    kind, channel, sats, *_ = transfer
     return replace(row, kind=kind, channel=channel, sats=sats, channel_msat=-1000 * sats or None)
 
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from assent._client.payment_state.channel_accounts import read_accounts, write_accounts
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import unbooked_loops
 from cluster.features.channels.protocol.accounts import Settlement, held_msat
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
@@ -26,6 +27,16 @@ def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) 
         status = replace(status, state=_with_booked(ledger, status.state, now_ms))
         accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]
         write_accounts(ledger, accounts, known)
+        _note_loop_outs(ledger, status.state)
+
+
+def _note_loop_outs(ledger: Ledger, state: State) -> None:
+    """Store which loop outs' payments the accounts no longer include."""
+    for loop in unbooked_loops(ledger.book, has_left=False):
+        unpaid = (held.payment.payment_hash for held in state.payments if not held.preimage)
+        if (loop.claims or loop.ended_ms) and loop.offer.payment_hash not in unpaid:
+            with ledger.book.writing() as db:
+                db.execute("UPDATE loop_out SET has_left = 1 WHERE payment = ?", (loop.payment,))
 
 
 def _with_booked(ledger: Ledger, state: State, until_ms: int) -> State:

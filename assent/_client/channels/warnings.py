@@ -66,7 +66,8 @@ def too_little_capacity(receivable_msat: int) -> ChannelWarning:
     """Return the warning for an invoice of a larger amount."""
     return ChannelWarning(
         ChannelWarningCode.TOO_LITTLE_CAPACITY,
-        f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail",
+        f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail; if they are full, "
+        "make room with `assent channel loop-out`",
     )
 
 

@@ -6,11 +6,14 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import all_loops
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.sources import source_name
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
 
 __all__ = [
@@ -36,6 +39,7 @@ class LightningEntry(Struct, frozen=True):
         overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
         source: the Lightning address, LNURL or offer that was paid, if any.
         is_note_unverified: True if the payee wrote `note`.
+        is_loop_out: it paid for a loop out. `msat` is then 0, and `fee_msat` is all that does not come back.
     """
 
     time: int
@@ -49,6 +53,7 @@ class LightningEntry(Struct, frozen=True):
     overpaid_msat: int = 0
     source: str | None = None
     is_note_unverified: bool = False
+    is_loop_out: bool = False
 
 
 class Movement(NamedTuple):
@@ -65,11 +70,12 @@ def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:
 
 def movements(ledger: Ledger) -> Iterator[Movement]:
     """Yield the payments and the paid invoices, oldest first."""
+    loops = {loop.payment: loop for loop in all_loops(ledger.book)}
     for moved_ms, payment_id, invoice, paid in ledger.book.rows(_MOVED):
         if payment_id is None:
             yield Movement(_received(decode(invoice, InvoiceRecord), decode(paid, InvoicePaidRecord)), None)
         elif (payment := ledger.index.load(payment_id)) is not None:
-            yield Movement(_sent(payment, moved_ms), payment)
+            yield Movement(_sent(payment, moved_ms, loops.get(payment_id)), payment)
 
 
 def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:
@@ -78,11 +84,11 @@ def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry
     return LightningEntry(paid.at_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
 
 
-def _sent(payment: Payment, moved_ms: int) -> LightningEntry:
+def _sent(payment: Payment, moved_ms: int, loop: LoopOutRecord | None) -> LightningEntry:
     record, channel = payment.record, payment.channel
     assert channel is not None
     sent_msat = channel.order.amount_msat if channel.sent_msat is None else channel.sent_msat
-    return LightningEntry(
+    entry = LightningEntry(
         time=moved_ms // 1000,
         msat=(channel.fee_msat or 0) - sent_msat,
         fee_msat=channel.fee_msat,
@@ -94,3 +100,9 @@ def _sent(payment: Payment, moved_ms: int) -> LightningEntry:
         source=source_name(record),
         is_note_unverified=bool(channel.order.description) and record.note in ("", channel.order.description),
     )
+    if loop is None:
+        return entry
+    back_msat = 0 if loop.failure else 1000 * loop.offer.lockup_sats
+    # A closed channel may have lost only a part of the payment, and the rest is then a gain.
+    msat, fee_msat = max(0, back_msat - sent_msat), max(0, sent_msat - back_msat)
+    return replace(entry, msat=msat, fee_msat=fee_msat, is_loop_out=True)

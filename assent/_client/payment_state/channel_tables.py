@@ -57,7 +57,9 @@ CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watc
 CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
 CREATE TABLE IF NOT EXISTS cancelled_invoice (hash BLOB PRIMARY KEY, cancelled BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS loop_out (number INTEGER PRIMARY KEY, payment BLOB UNIQUE, hash BLOB UNIQUE,
-    is_open INTEGER, body BLOB, awaited TEXT DEFAULT '') STRICT;
+    is_open INTEGER, body BLOB, awaited TEXT DEFAULT '', has_left INTEGER DEFAULT 0, is_reported INTEGER DEFAULT 0)
+    STRICT;
+CREATE INDEX IF NOT EXISTS loop_out_unreported ON loop_out (number) WHERE NOT is_reported;
 CREATE INDEX IF NOT EXISTS loop_out_open ON loop_out (number) WHERE is_open;
 CREATE TABLE IF NOT EXISTS receipt_list (host BLOB PRIMARY KEY, cursor BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
@@ -128,6 +130,8 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
                 " ON CONFLICT (payment) DO UPDATE SET is_open = ?3, body = ?4, awaited = ''",
                 (entry.payment, entry.offer.payment_hash, not entry.ended_ms, body),
             )
+            if is_restored and entry.ended_ms:
+                db.execute("UPDATE loop_out SET is_reported = 1 WHERE payment = ?", (entry.payment,))
         case InvoiceRecord():
             db.execute(
                 "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",

@@ -24,6 +24,7 @@ __all__ = [
     "EventDeposit",
     "EventInvoice",
     "EventLog",
+    "EventLoopOut",
     "EventPayment",
     "EventType",
     "WalletEvent",
@@ -52,6 +53,9 @@ class EventType(StrEnum):
     DEPOSIT_FINAL = "deposit.final"
     INVOICE_PAID = "invoice.paid"
     INVOICE_CANCELLED = "invoice.cancelled"
+    LOOP_OUT_DONE = "loop_out.done"
+    LOOP_OUT_FAILED = "loop_out.failed"
+    LOOP_OUT_LOST = "loop_out.lost"
 
 
 class EventApproval(Struct, frozen=True):
@@ -134,6 +138,16 @@ class EventInvoice(Struct, frozen=True):
     route: str | None = None
 
 
+class EventLoopOut(Struct, frozen=True):
+    """A loop out that has ended. The claim `txid` has brought `received_sats`, or else there is none."""
+
+    id: str
+    key: str | None
+    amount_sats: int
+    received_sats: int
+    txid: str | None
+
+
 class WalletEvent(Struct, frozen=True):
     """Something that happened to a `payment`, a `deposit` or an `invoice`. `time_ms` is when this client noticed it."""
 
@@ -146,6 +160,7 @@ class WalletEvent(Struct, frozen=True):
     invoice: EventInvoice | None = None
     cancelled_invoice: EventInvoice | None = None
     """Apart from `invoice`, since a program may credit every event that has that field."""
+    loop_out: EventLoopOut | None = None
 
 
 class Change(Struct, frozen=True, omit_defaults=True):
@@ -156,6 +171,7 @@ class Change(Struct, frozen=True, omit_defaults=True):
     deposit: EventDeposit | None = None
     invoice: EventInvoice | None = None
     cancelled_invoice: EventInvoice | None = None
+    loop_out: EventLoopOut | None = None
 
 
 _CHANGE = msgpack.Decoder(Change)
@@ -251,4 +267,5 @@ def _event(epoch: Epoch, number: int, time_ms: int, body: bytes) -> WalletEvent:
         change.deposit,
         change.invoice,
         change.cancelled_invoice,
+        change.loop_out,
     )

@@ -7,7 +7,17 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from taproot import OutPoint
 
-__all__ = ["all_loops", "is_proof_overdue", "kept_coins", "loop_of", "loop_with_hash", "open_loops"]
+__all__ = [
+    "all_loops",
+    "is_proof_overdue",
+    "kept_coins",
+    "loop_of",
+    "loop_with_hash",
+    "open_loops",
+    "claim_txids",
+    "unbooked_loops",
+    "unreported_loops",
+]
 
 _PROOF_MS = 7 * 86_400_000
 
@@ -30,6 +40,21 @@ def open_loops(book: WalletDb) -> list[LoopOutRecord]:
 def all_loops(book: WalletDb, most: int = -1) -> list[LoopOutRecord]:
     """Return the newest `most` loop outs, or all, newest first."""
     return _select(book, "ORDER BY number DESC LIMIT ?", most)
+
+
+def unbooked_loops(book: WalletDb, *, has_left: bool) -> list[LoopOutRecord]:
+    """Return the open loop outs whose payment has left the channels' stored accounts, or all whose payment has not."""
+    return _select(book, "WHERE is_open AND has_left" if has_left else "WHERE NOT has_left")
+
+
+def unreported_loops(book: WalletDb) -> list[LoopOutRecord]:
+    """Return the loop outs that have ended and have no event yet."""
+    return _select(book, "WHERE NOT is_reported AND NOT is_open")
+
+
+def claim_txids(book: WalletDb) -> set[bytes]:
+    """Return the txid of every version of every claim."""
+    return {claim.txid for loop in all_loops(book) for claim in loop.claims}
 
 
 def is_proof_overdue(loop: LoopOutRecord, now_ms: int) -> bool:

@@ -10,15 +10,17 @@ from assent._client.payment_state.deposit_events import (
     skip_final_deposits,
     take_deposit_changes,
 )
-from assent._client.payment_state.event_log import Change, EventInvoice, EventLog, EventType
+from assent._client.payment_state.event_log import Change, EventInvoice, EventLog, EventLoopOut, EventType
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import unreported_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.payment_events import payment_updates, store_updates
 from assent._client.payment_state.queue import Stage
 from assent._client.records import wallets_of_client
 from cluster.protocol.messages.tails import INVOICE_ROUTE
+from cluster.protocol.records.loop_outs import LoopOutRecord
 from taproot import Network
 
 __all__ = ["Reporter", "record_events"]
@@ -90,6 +92,11 @@ class Reporter:
                 self._log.append([_invoice_ended(invoice) for invoice in invoices], now_ms)
                 numbers = [(invoice.number,) for invoice in invoices]
                 db.executemany("UPDATE own_invoice SET is_reported = 1 WHERE number = ?", numbers)
+        for loop in unreported_loops(self._book):
+            with self._book.writing() as db:
+                self._start(now_ms := self._ledger.now_ms())
+                self._log.append([_loop_ended(loop, index.load(loop.payment))], now_ms)
+                db.execute("UPDATE loop_out SET is_reported = 1 WHERE payment = ?", (loop.payment,))
 
     def report_chain(self, graph: TxGraph) -> None:
         """Report the deposits, and store the tip. The first such call of an epoch skips those that are final."""
@@ -138,3 +145,15 @@ def _invoice_ended(invoice: StoredInvoice) -> Change:
     if invoice.paid is None:
         return Change(EventType.INVOICE_CANCELLED, cancelled_invoice=ended)
     return Change(EventType.INVOICE_PAID, invoice=ended)
+
+
+def _loop_ended(loop: LoopOutRecord, payment: Payment | None) -> Change:
+    assert payment is not None and payment.channel is not None  # they are stored together
+    facts = loop.payment.hex(), payment.record.key or None, loop.offer.amount_sats
+    if claim := loop.returned:
+        return Change(
+            EventType.LOOP_OUT_DONE, loop_out=EventLoopOut(*facts, claim.sats, claim.txid[::-1].hex())
+        )
+    has_paid = payment.channel.preimage or payment.channel.sent_msat
+    kind = EventType.LOOP_OUT_LOST if has_paid else EventType.LOOP_OUT_FAILED
+    return Change(kind, loop_out=EventLoopOut(*facts, 0, None))

@@ -186,6 +186,8 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
 
 def _lightning_text(output: Output, result: History) -> str:
     def line(entry: LightningEntry) -> tuple[int, int, str, str]:
+        if entry.is_loop_out:
+            return entry.time, entry.msat - (entry.fee_msat or 0), entry.payment or "", TITLES["loop-out-fee"]
         fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
         excess = f"({msats(entry.overpaid_msat)} more than the invoice)" if entry.overpaid_msat else ""
         notes = _joined(

@@ -36,6 +36,8 @@ _HAPPENED = {
     EventType.PAYMENT_FAILED: "has failed",
     EventType.PAYMENT_PAID_AFTER_STOP: "was mined although it had been stopped",
     EventType.DEPOSIT_REVERTED: "was reverted by a reorganisation",
+    EventType.LOOP_OUT_FAILED: "has failed, and nothing was paid",
+    EventType.LOOP_OUT_LOST: "was paid, and brought no coins",
 }
 
 
@@ -105,6 +107,9 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
     elif (invoice := event.invoice or event.cancelled_invoice) is not None:
         amount = _amount(invoice.amount_msat // 1000, amounts)
         text = f"an invoice{amount} {happened}. See: assent invoice status {invoice.payment_hash[:12]}"
+    elif (loop := event.loop_out) is not None:
+        amount = _amount(loop.amount_sats, amounts)
+        text = f"a loop out{amount} {happened}. See: assent channel loop-outs {loop.id[:12]}"
     else:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"

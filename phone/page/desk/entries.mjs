@@ -7,8 +7,8 @@ import { abridged } from "./table.mjs";
 
 const isUnpaid = (entry) => entry.unpaid_sats !== null;
 const isByChannel = (entry) => typeof entry.channel_sats === "number";
-const isTransfer = (entry) => ["channel-open", "channel-close"].includes(entry.kind);
-const isCost = (entry) => entry.kind === "channel-fee";
+const isTransfer = (entry) => ["channel-open", "channel-close", "loop-out"].includes(entry.kind);
+const isCost = (entry) => ["channel-fee", "loop-out-fee"].includes(entry.kind);
 const feeOf = (entry) => entry.fee_sats + (entry.channel_fee_sats ?? 0);
 const moved = (entry) => (isCost(entry) ? -feeOf(entry) : (entry.channel_sats ?? entry.sats));
 const signOf = (entry) => (isTransfer(entry) || !moved(entry) ? "" : moved(entry) > 0 ? "+" : "−");
@@ -39,7 +39,7 @@ function sum(entry) {
 }
 
 function line(entry, open, hasBalance) {
-  const place = entry.address && abridged(entry.address), payee = entry.name && !isTransfer(entry) ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
+  const place = entry.address && abridged(entry.address), payee = entry.name && !isTransfer(entry) && !isCost(entry) ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
   const more = entry.note ? visible(entry.note) : payee !== place && place;
   return el("tr", { onclick: () => open(entry) },
     el("td", { class: "what" }, el("button", { type: "button", class: "bare" },

@@ -269,6 +269,8 @@ export default {
   "desk.kind.channel-close": "Moved back from a channel",
   "desk.kind.channel-fee": "Cost of closing a channel",
   "desk.kind.channel-gain": "Gained in closing a channel",
+  "desk.kind.loop-out": "Moved out of a channel",
+  "desk.kind.loop-out-fee": "Cost of moving out of a channel",
   "desk.kind.push": "Given at a channel’s opening",
   "desk.kind.unexplained": "Channel activity not recorded on this device",
   "desk.kind.refund": "Lightning refund",
