@@ -157,6 +157,7 @@ nav:
           - internals/channel-duties.md
           - internals/channel-members.md
           - internals/channel-recovery.md
+          - internals/loop-out.md
           - internals/swaps.md
       - Client:
           - internals/payments.md

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.admin.channel_replies import ChannelHealth, MemberChannel, MemberHeard, MemberOfChannels
+from cluster.admin.channel_replies import (
+    ChannelHealth,
+    LoopDebts,
+    MemberChannel,
+    MemberHeard,
+    MemberOfChannels,
+)
 from cluster.errors import one_line
 from cluster.features.channels.admin.findings import blocks
 from policy.profile.wording import sats
@@ -21,6 +27,7 @@ def channel_lines(member: MemberOfChannels) -> list[str]:
     rows += [f"    TAKES NO PART in channels: {member.trouble}"] if member.trouble else []
     rows += [] if member.health else [f"    AT RISK: {warning}" for warning in member.warnings]
     rows += map(_channel_line, member.channels)
+    rows += [f"    {_debts_line(member.loop_outs)}"] if member.loop_outs else []
     return [*map(one_line, rows), *(health_lines(member.health) if member.health else ())]
 
 
@@ -28,6 +35,15 @@ def health_lines(health: ChannelHealth) -> list[str]:
     """Format a channel wallet's figures, and then its findings."""
     findings = (f"{_LEADS.get(it.severity, it.severity)}: {it.text}; {it.do}" for it in health.findings)
     return [one_line(f"    {row}") for row in (*_figures(health), *findings)]
+
+
+def _debts_line(debts: LoopDebts) -> str:
+    if debts.is_incomplete:
+        return "LENDS NOTHING for loop outs, since it cannot know what they owe; see `assent channel forgive --help`"
+    return (
+        f"loop outs owe {sats(debts.owed_sats)}; this node lends {sats(debts.open_left_sats)} more, "
+        f"at a cost of up to {sats(debts.fees_left_sats)}"
+    )
 
 
 def _figures(health: ChannelHealth) -> Iterator[str]:

@@ -116,6 +116,15 @@ class ChannelHealth(Struct, frozen=True):
     recent: tuple[ChannelFinding, ...] = ()
 
 
+class LoopDebts(Struct, frozen=True):
+    """What loop outs owe a member, and what is left of its limits. If it `is_incomplete`, more may be owed."""
+
+    owed_sats: int
+    is_incomplete: bool
+    open_left_sats: int
+    fees_left_sats: int
+
+
 class MemberOfChannels(Struct, frozen=True):
     """A node as a member of a channel wallet. `trouble` says why it acknowledges nothing, and `code` names that."""
 
@@ -126,6 +135,7 @@ class MemberOfChannels(Struct, frozen=True):
     channels: tuple[MemberChannel, ...]
     warnings: tuple[str, ...]  # what keeps the node from watching or closing a channel
     health: ChannelHealth | None = None
+    loop_outs: LoopDebts | None = None
 
 
 class HostApproved(Struct, frozen=True):

@@ -7,6 +7,7 @@ import click
 from assent.cli.channel.accepting import accept
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
+from assent.cli.channel.forgiving import forgive
 from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
 from assent.cli.channel.opening import open_command
@@ -33,6 +34,7 @@ __all__ = ["channel"]
         address,
         host,
         recover,
+        forgive,
     ],
     epilog=LIMITS,
 )

@@ -1,4 +1,4 @@
-"""Summarize a node's channels for its owner, and store the owner's approval of a forced close."""
+"""Summarize a node's channels for its owner, and store the owner's decisions about them."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import MemberChannel, MemberOfChannels
-from cluster.admin.channel_requests import ApproveExit
+from cluster.admin.channel_replies import LoopDebts, MemberChannel, MemberOfChannels
+from cluster.admin.channel_requests import ApproveExit, ForgiveDebts
 from cluster.admin.status_replies import Alarm
 from cluster.errors import StateError, UsageError
 from cluster.features.channels.admin.health import member_health
@@ -20,13 +20,18 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
+from policy.profile.routing import loop_out_rules
+from policy.profile.wording import sats
 
-__all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
+__all__ = ["approve_exit", "channel_alarms", "channel_wallets", "forgive"]
 
 
 def channel_wallets(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
     """Return the state of each channel wallet at this node."""
-    return tuple(replace(_wallet(it), health=member_health(node, judge, it, now)) for it in _members(node))
+    return tuple(
+        replace(_wallet(it), health=member_health(node, judge, it, now), loop_outs=_debts(it, now))
+        for it in _members(node)
+    )
 
 
 def channel_alarms(node: Node) -> Iterator[Alarm]:
@@ -55,6 +60,26 @@ def approve_exit(node: Node, request: ApproveExit, now: Now, entropy: bytes) -> 
         raise StateError(text, code="command-not-applicable") from None
     step = node.visited(lambda turn: member.exits.approve(request.channel, turn), now, entropy)
     return _channel(member, channel), step
+
+
+def forgive(node: Node, request: ForgiveDebts, now: Now, entropy: bytes) -> tuple[LoopDebts, Step]:
+    """Free what a wallet's loop outs owe this node, and return that. Raise ClusterError, with nothing changed."""
+    member = next((it for it in _members(node) if it.membership.wallet.charter.name == request.wallet), None)
+    if member is None or (debts := _debts(member, now)) is None:
+        raise UsageError("this node lends nothing in that wallet; see `assent status`", code="unknown-id")
+    if (fault := member.membership.fault()) is not None:
+        raise StateError(f"nothing can be forgiven yet: {fault.reason}", code="command-not-applicable")
+    if debts.owed_sats != request.owed_sats:
+        text = f"loop outs now owe {sats(debts.owed_sats)}; find out why, and run the command again"
+        raise StateError(text, code="command-not-applicable")
+    return debts, node.visited(member.loans.forgive, now, entropy)
+
+
+def _debts(member: Member, now: Now) -> LoopDebts | None:
+    debts, profile = member.loans.debts(now), member.loans.profile
+    if not debts.owed_sats and not (profile and loop_out_rules(profile.channel_rules)):
+        return None
+    return LoopDebts(debts.owed_sats, debts.is_incomplete, *member.loans.left(now))
 
 
 def _members(node: Node) -> Iterable[Member]:

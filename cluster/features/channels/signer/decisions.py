@@ -59,9 +59,6 @@ class ForwardsBegun(Value, frozen=True, tag="forwards"):
     """This member's first verdict on a forward. From then on, it may have approved any forward of the log."""
 
 
-_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsBegun
-
-
 class Loan(Value, frozen=True, tag="loan"):
     """The loop out with the request `id`. A later record replaces it. Its times are on the policy clock.
 
@@ -85,7 +82,7 @@ class Forgiven(Value, frozen=True, tag="forgiven"):
     gap: bytes
 
 
-Made = Approved | Abandoned | SignedSpend | SpendEnded | Loan | Forgiven
+_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsBegun | Loan | Forgiven
 
 
 class Decision(Value, frozen=True):
