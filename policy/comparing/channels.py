@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence, Set
+from dataclasses import replace
 from typing import TypeVar
 
 from policy.profile.channels import Accept, ChannelRule, total_cap
@@ -43,7 +44,6 @@ def channel_change(old: ChannelRule | None, new: ChannelRule | None) -> str:
     """Return the differences between two `channels:` sections in one line."""
     if new is None:
         return "removed"
-    # These come first, because a long line may be cut.
     routing = (
         *_routing_changes("forward", old.forward if old else None, new.forward),
         *_routing_changes("loop_out", old.loop_out if old else None, new.loop_out),
@@ -60,10 +60,15 @@ def _changes(old: dict[str, str], new: dict[str, str]) -> Iterator[str]:
 def _routing_changes(
     name: str, old: ForwardRule | LoopOutRule | None, new: ForwardRule | LoopOutRule | None
 ) -> Iterator[str]:
+    if isinstance(old, ForwardRule) and isinstance(new, ForwardRule):
+        yield from (f"forward.channels removes {each}" for each in old.channels if each not in new.channels)
+        yield from (f"forward.channels adds {each}" for each in new.channels if each not in old.channels)
+        old = replace(old, channels=new.channels)
     if old and new:
         yield from (f"{name}.{change}" for change in _changes(old.words(), new.words()))
     elif new:
-        yield f"{name} turned on ({', '.join(f'{key} {text}' for key, text in new.words().items())})"
+        values = ", ".join(f"{key} {text}" for key, text in new.words().items())
+        yield f"{name} turned on, so {new.risk()}: {values}"
     elif old:
         yield f"{name} turned off"
 

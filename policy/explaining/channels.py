@@ -23,6 +23,17 @@ _SENTENCES = (
     "Channels are opened by {opened_by}, and closed by {closed_by}. No freeze or budget stops a forced close.",
 )
 
+_FORWARD = (
+    "It forwards payments without asking, between these channels: {channels}.",
+    "A forward must earn {fee} plus {fee_share}, and unfinished ones may total {open}; this node allows all of that.",
+)
+
+_LOOP_OUT = (
+    "It approves loop outs without asking, outside all tiers and budgets, with these providers: {providers}.",
+    "It lends at most {open} until it has proof that the coins came back. A loop out may cost {fee} plus {fee_share}, "
+    "and all together {fees}.",
+)
+
 _KEYS = (
     ("dealers", "the roster names of the devices that may deal books, each with the most that its channels may hold",
      "required: `{laptop: 0.5btc}`"),
@@ -42,6 +53,8 @@ _KEYS = (
     ("closed_by", "the clients that may close channels, also by force", ""),
     ("payments", "`{fee: 10sat, fee_share: 3%, blocks: 2016}`: a payment's fee cap is at most `fee` plus `fee_share` "
      "of its amount, and its HTLCs expire within `blocks`", ""),
+    ("forward", "lets peers [forward payments](#forwards-and-loop-outs) between listed channels", "off"),
+    ("loop_out", "lets clients [loop out](#forwards-and-loop-outs) without an approval", "off"),
 )  # fmt: skip
 
 _HEAD = """\
@@ -98,12 +111,52 @@ Its fee is its fee cap, and fractions of a sat are rounded up.
 In a test case, `by_channel: true` makes `pay` such a payment and `fee` its cap, also in `spent`; `swap` gives its
 `timeout`, `expired` and `twice`.
 
+### Forwards and loop outs
+
+Neither asks anybody, or uses a tier or a budget. A freeze and `receive_only` stop both.
+Deny rules, intents and the limits on one payment also apply to a loop out.
+Each is on only if every `channels` section of a profile and its base has it.
+Writing or widening either loosens a profile, and so does a lower fee for forwards.
+`configs/routing.yaml` is an example.
+
+| in `forward` | meaning | default |
+| --- | --- | --- |
+| `channels` | up to 64 channels, each with a range for our balance | required: `{ID: {min: 0sat, max: 0.02btc}}` |
+| `open` | the most for all unfinished forwards together; each member allows all of it | required: `500_000sat` |
+| `fee`, `fee_share` | a forward earns at least `fee` plus `fee_share` of what goes out | 1sat, 0.1% |
+
+**A peer that delays our timeout, by pinning or replacement cycling, takes up to `open` each time.**
+An id has all 64 digits that `assent channel show ID` prints, because a host could copy the start of one.
+A renewed channel has a new id.
+
+| in `loop_out` | meaning | default |
+| --- | --- | --- |
+| `providers` | the nodes that may sign the invoice | required: `[node:KEY]` |
+| `open` | the most that is paid and not yet proven to be back on chain | required: `0.01btc` |
+| `fee`, `fee_share` | one costs at most `fee` plus `fee_share` of its invoice | required: `2_000sat`, `1%` |
+| `fees` | the budget for those costs: provider, routing cap and mining | required: `{window: 30d, sum: 50_000sat}` |
+
+**A stolen client gets `open` once, and `fees` in each window.**
+A member allows (w-f)/(n-f) of both. Without `loop_out`, it judges a loop out as any other payment.
+
 """
 
 
 def channel_sentences(rule: ChannelRule) -> list[str]:
     """Describe the section in plain sentences."""
-    return [sentence.format(**rule.words()) for sentence in _SENTENCES]
+    texts = [sentence.format(**rule.words()) for sentence in _SENTENCES]
+    for part, sentences, if_off in (
+        (rule.forward, _FORWARD, "It forwards no payments."),
+        (rule.loop_out, _LOOP_OUT, "It judges a loop out as any other payment."),
+    ):
+        if part is None:
+            texts.append(if_off)
+        else:
+            texts += [
+                *(sentence.format(**part.words()) for sentence in sentences),
+                f"At risk: {part.risk()}.",
+            ]
+    return texts
 
 
 def channel_reference() -> Iterator[str]:

@@ -66,7 +66,7 @@ class Loss:
     `sats` is what he can pay to `place`, a kind of destination or "" for any. It is only an upper bound unless
     `exact`. `fees_sats` bounds what he can burn in fees, and `total_sats` both together; it is below their sum where
     they share a budget. None means the whole balance. `waits` is True if part of the theft must sit out a delay
-    without being cancelled.
+    without being cancelled. `loop_out_sats` is the part of `sats` that loop outs add to the plan.
     """
 
     stolen: tuple[str, ...]
@@ -78,6 +78,7 @@ class Loss:
     plan: tuple[Payments, ...] = ()
     fees_sats: int | None = 0
     total_sats: int | None = 0
+    loop_out_sats: int | None = 0
 
     @property
     def is_total_exact(self) -> bool:
@@ -86,11 +87,13 @@ class Loss:
 
 
 def windows_of(profiles: Iterable[Profile]) -> tuple[Window, ...]:
-    """Return the 24h window and every window in the profiles' velocity limits, shortest first."""
+    """Return the 24h window and every window in the profiles' velocity limits and loop outs, shortest first."""
     named: dict[Window, None] = {DAY: None}
     for profile in profiles:
         for layer in layers(profile):
             named |= {rule.window: None for rule in layer.velocity or ()}
+            if layer.channels is not None and layer.channels.loop_out is not None:
+                named[Rolling(layer.channels.loop_out.fees_window_ms)] = None
     return tuple(sorted(named, key=length_ms))
 
 

@@ -8,7 +8,7 @@ then enumerated, so only small wallets can be analysed.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import combinations, pairwise
 
 from policy.exposure.answers import ALONE, Answer, Member, Need
@@ -17,6 +17,7 @@ from policy.exposure.circumstances import circumstances_of
 from policy.exposure.losses import DAY, Loss, Thefts, windows_of
 from policy.exposure.places import Place, places_of
 from policy.exposure.relaxing import unchecked
+from policy.exposure.routing import RoutingRisk, routing_risk, with_loop_outs
 from policy.judging.channel_parts import part_sentences, with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes
@@ -97,6 +98,7 @@ class Survey:
     losses: tuple[Loss, ...]
     notes: tuple[str, ...]
     unchecked: tuple[str, ...] = ()
+    routing: RoutingRisk = field(default_factory=RoutingRisk)
 
     def worst(self, window: str = "24h", place: str = "") -> Loss | None:
         """Return the worst theft within `window` to the kind of destination `place` ("" for any); None if not
@@ -147,7 +149,7 @@ def survey(
     thefts = Thefts(members, wallet, places, nows)
     taken = _stolen(stolen, every, wallet)
     losses = tuple(
-        thefts.worst(group, window, place)
+        with_loop_outs(thefts.worst(group, window, place), profiles, wallet)
         for group in taken
         for window in windows_of(every)
         for place in ("a stranger", "")
@@ -160,9 +162,8 @@ def survey(
     notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
     notes += [CHANNELS_ASSUMED] if any(profile.channel_rules for profile in every) else []
     notes += dict.fromkeys(text for each in every for text in part_sentences(each, (threshold, len(roles))))
-    return Survey(
-        threshold, roles, bands, kept, _rescue(on_chain, kept), losses, tuple(notes), unchecked(every)
-    )
+    rescue, risk = _rescue(on_chain, kept), routing_risk(profiles, wallet)
+    return Survey(threshold, roles, bands, kept, rescue, losses, tuple(notes), unchecked(every), risk)
 
 
 def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: int) -> tuple[Loss, ...]:
@@ -174,7 +175,7 @@ def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: in
     members = [Member.of(role, profile) for role, profile in profiles.items()]
     wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
     thefts = Thefts(members, wallet, places_of(every)[0], circumstances_of(every, now_ms)[0])
-    return tuple(thefts.worst(frozenset({role}), DAY) for role in roles)
+    return tuple(with_loop_outs(thefts.worst(frozenset({role}), DAY), profiles, wallet) for role in roles)
 
 
 def _check(profiles: Mapping[Role, Profile], threshold: int) -> None:

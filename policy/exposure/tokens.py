@@ -14,6 +14,7 @@ from policy.exposure.circumstances import Circumstance, circumstances_of
 from policy.exposure.losses import DAY, Thefts, length_ms, times_within, windows_of
 from policy.exposure.places import clauses_of, places_of
 from policy.exposure.relaxing import unchecked
+from policy.exposure.routing import loop_out_losses, plus
 from policy.judging.facts import WalletFacts
 from policy.profile.profile import Profile
 from policy.profile.windows import Velocity, Window
@@ -80,7 +81,9 @@ def survey_token(
     anywhere, windows, clients = places_of(every)[0], _windows(every), _by_client(every, now_ms, requester)
     places = [place for place in anywhere if place.by_channel or not is_lightning_payee(place.script)]
     thefts = [Thefts(members, wallet, places, nows) for nows in clients]
-    losses = tuple(_worst(thefts, window) for window in windows)
+    loops = {window: loop_out_losses(profiles, wallet, (), window) for window in windows}
+    # The service holds the claim key of a token's loop out, so the token can only waste its cost.
+    losses = tuple(_worst(thefts, window, 0, fees_sats) for window, (_, fees_sats) in loops.items())
     of_links: dict[Window, int | None] = {}
     of_machine: tuple[TokenLoss, ...] = ()
     if channels := [place for place in places if place.by_channel]:
@@ -92,7 +95,7 @@ def survey_token(
                 dict.fromkeys(replace(n, client=requester.name, roles=requester.roles) for n in with_key)
             )
         machine = [Thefts(members, wallet, anywhere, with_key)]
-        of_machine = tuple(_worst(machine, window) for window in windows)
+        of_machine = tuple(_worst(machine, window, *loops[window]) for window in windows)
         if daily_sats:
             links = [Thefts(members, wallet, channels, nows) for nows in clients]
             of_links = {window: _by_links(links, window, daily_sats) for window in windows}
@@ -127,12 +130,12 @@ def _windows(profiles: tuple[Profile, ...]) -> list[Window]:
     return sorted(dict.fromkeys((*windows_of(profiles), *of_tiers)), key=length_ms)
 
 
-def _worst(thefts: list[Thefts], window: Window) -> TokenLoss:
+def _worst(thefts: list[Thefts], window: Window, loop_sats: int, loop_fees_sats: int) -> TokenLoss:
     return TokenLoss(
         window,
-        max((theft.most_paid(window, with_listed=False) for theft in thefts), key=_size),
-        max((theft.most_paid(window, with_listed=True) for theft in thefts), key=_size),
-        max((theft.most_fees(frozenset(), window) for theft in thefts), key=_size),
+        plus(max((theft.most_paid(window, with_listed=False) for theft in thefts), key=_size), loop_sats),
+        plus(max((theft.most_paid(window, with_listed=True) for theft in thefts), key=_size), loop_sats),
+        plus(max((theft.most_fees(frozenset(), window) for theft in thefts), key=_size), loop_fees_sats),
     )
 
 

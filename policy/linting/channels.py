@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Remark
+from policy.linting.routing import routing, without_witnesses
 from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE, ChannelRule, total_cap
 from policy.profile.profile import Profile
 from policy.profile.wording import rate, sats
@@ -18,8 +19,11 @@ def channels(profile: Profile, known: Known) -> Iterator[Remark]:
     """Yield remarks on the profile's limits for Lightning channels."""
     rule = profile.channels
     if rule is not None:
+        yield from routing(profile, rule, known)
         yield from _section(profile, rule)
         yield from _clients(rule, known)
+    if known.has_only_electrum:
+        yield from without_witnesses(profile)
     if not profile.channel_rules:
         for clause in clauses_of(profile, below=False):
             if clause.key in {"funds_channel", "by_channel"} and clause.value:

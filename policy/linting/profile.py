@@ -16,6 +16,7 @@ from policy.linting.channels import channels
 from policy.linting.names import names
 from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
+from policy.linting.routing import without_witnesses
 from policy.linting.rules import GET_THE_CHAIN, no_source, rules, rules_in
 from policy.linting.swaps import swaps
 from policy.linting.tiers import tiers
@@ -37,9 +38,11 @@ def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
     return tuple(sorted(remarks, key=lambda remark: (remark.line, -remark.severity, remark.path)))
 
 
-def pitfalls(profile: Profile, *, has_backend: bool) -> list[str]:
+def pitfalls(profile: Profile, *, has_backend: bool, has_only_electrum: bool = False) -> list[str]:
     """Return the warnings about rules on the chain that an owner must see when setting a policy, one line each."""
     remarks = list(bypasses(profile, NOTHING_KNOWN))
+    if has_only_electrum:
+        remarks += without_witnesses(profile)
     if not has_backend and profile.oracles is None:
         remarks += _limits_without_source(profile)
         remarks += (remark for rule in rules_in(profile) for remark in no_source(rule))

@@ -64,6 +64,7 @@ class Known:
     now_ms: int | None = None
     request_ms: int | None = None
     is_offline: bool = False
+    has_only_electrum: bool = False
 
 
 NOTHING_KNOWN = Known()

@@ -8,6 +8,7 @@ from policy.exposure.losses import DAY, Loss
 from policy.exposure.places import layers
 from policy.exposure.survey import ORACLES_ASSUMED, Role, Survey
 from policy.linting.remarks import Remark, Severity
+from policy.linting.routing import routing_together
 from policy.profile.profile import Profile
 from policy.profile.values import CoinSet
 from policy.profile.wording import sats
@@ -18,8 +19,11 @@ def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, .
     remarks = [
         *_signable(found), *_rescue(profiles, found), *_losses(profiles, found), *_outvoted(profiles, found)
     ]  # fmt: skip
+    remarks += routing_together(profiles, found)
     remarks += [
-        Remark.note(0, "set", note, "check fewer rules at a time")
+        Remark.note(
+            0, "set", note, "check fewer rules at a time" if note.endswith("not checked") else "nothing"
+        )
         for note in found.notes
         if note != ORACLES_ASSUMED
     ]
@@ -80,7 +84,9 @@ def _losses(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark
         text = (
             f"with {_who(thief)} stolen, {_most(thief)} can leave in {DAY} to an address that nobody listed"
         )
-        yield _set(Severity.WARNING, text, "restrict automatic tiers to lists, or require approvals")
+        yield _set(
+            Severity.WARNING, text, _mend(thief, "restrict automatic tiers to lists, or require approvals")
+        )
     stated = {
         (str(rule.window), rule.sum_sats)
         for profile in profiles.values()
@@ -96,9 +102,15 @@ def _losses(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark
                 f"with {_who(worst)} stolen, {_most(worst)} can leave in {window} without approval, but the "
                 f"largest limit in any profile is {sats(limit)}"
             )
-            yield _set(
-                Severity.WARNING, text, f"give every node that approves automatically a limit per {window}"
-            )
+            mend = f"give every node that approves automatically a limit per {window}"
+            yield _set(Severity.WARNING, text, _mend(worst, mend))
+
+
+def _mend(loss: Loss, for_tiers: str) -> str:
+    if loss.loop_out_sats == 0:
+        return for_tiers
+    for_loops = "lower `open` and `fees` in `channels.loop_out`, which no tier or budget limits"
+    return for_loops if loss.loop_out_sats == loss.sats else f"{for_tiers}; {for_loops}"
 
 
 def _outvoted(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark]:

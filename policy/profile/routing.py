@@ -44,6 +44,11 @@ class ForwardRule:
         """Return the fee that a forward must earn, rounded down as in BOLT 7."""
         return 1_000 * self.fee_sats + outgoing_msat * self.fee_share // 10_000
 
+    def risk(self) -> str:
+        """Say who can take how much."""
+        who = "a peer that delays our timeout, by pinning or replacement cycling,"
+        return f"{who} takes up to {sats(self.open_sats)} each time"
+
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest."""
         ranges = tuple((channel, least, most) for channel, least, most in self.channels)
@@ -74,6 +79,11 @@ class LoopOutRule:
     def most_cost_msat(self, invoice_msat: int) -> int:
         """Return the most that one loop out may cost: the provider's fee, the routing cap and the mining fee."""
         return 1_000 * self.fee_sats + invoice_msat * self.fee_share // 10_000
+
+    def risk(self) -> str:
+        """Say who can take how much."""
+        fees = f"{sats(self.fees_sats)} in every {duration(self.fees_window_ms)}"
+        return f"a stolen client gets {sats(self.open_sats)} once, and {fees}"
 
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest."""

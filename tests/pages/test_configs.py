@@ -31,6 +31,10 @@ NOTES = {
     "couple-spare limits.velocity": "and this one's keeper",
     "enterprise/base deny[0].unless.days": "after a restart it waits for its peers' clocks, as it should",
     "channels channels.dealers": "every channel needs a dealer",
+    "routing channels.dealers": "so does this one's",
+    "routing limits.velocity": "its owner looks at every ordinary payment",
+    "routing channels.forward.open": "every forward is at risk",
+    "routing channels.loop_out.open": "and every loop out",
     "subscription tiers[0].then": "that is what the tier is for",
 }
 """What lint has to note of the shipped files, and why it stays so."""
@@ -52,7 +56,7 @@ def wallet_of(name: str, profile: Profile) -> WalletFacts | None:
 def test_all_files_are_here() -> None:
     assert set(NAMES) == {
         *map(file_of, (*PERSONAL, *ENTERPRISE)), "enterprise/base", "inheritance", "intents", "shop", "subscription",
-        "invoices", "channels", *SET_UPS,
+        "invoices", "channels", "routing", *SET_UPS,
     }  # fmt: skip
 
 

@@ -16,6 +16,7 @@ from cluster.protocol.requests.subject import request_number
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Answer, GrantGiven
+from policy.judging.forwards import Exposure, forward_violations, joint_rule
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
@@ -182,6 +183,11 @@ def channels():
     assert [held.payment for held in world.state.payments] == [order.payment]
 
 
+def routing():
+    forward = Exposure(b"\xaa" * 32, b"\xbb" * 32, 10**8, 101_000, 10**9, 10**9, 10**8)
+    assert list(forward_violations(joint_rule(shipped("routing")), forward)) == []
+
+
 CASES = {
     case.__name__.replace("_", "-"): case
     for case in (
@@ -197,6 +203,7 @@ CASES = {
         invoices,
         subscription,
         channels,
+        routing,
     )
 }
 

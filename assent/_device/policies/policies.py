@@ -20,6 +20,7 @@ from cluster.admin.status_replies import PolicyShown
 from cluster.errors import ClusterError, StateError, Waiting, one_line
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
 from cluster.protocol.keys.seed import Seed
@@ -179,6 +180,13 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
     return result
 
 
+def has_only_electrum(datadir: DataDir) -> bool:
+    """Return True if a node's config.yaml is valid, and its chain backends are all Electrum servers."""
+    with suppress(ClusterError):
+        return {type(backend) for backend in read_config(datadir).chain} == {ElectrumBackend}
+    return False
+
+
 def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None:
     """Report each role that nobody holds, and each rule on the chain that bypasses a tier or has no source here."""
     # imported late: a running node does not need the linter
@@ -190,7 +198,7 @@ def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None
     except ClusterError:  # a running node must take a tighter policy even while its config.yaml is invalid
         has_backend = True
     profile = profile_of(texts)
-    for text in pitfalls(profile, has_backend=has_backend):
+    for text in pitfalls(profile, has_backend=has_backend, has_only_electrum=has_only_electrum(datadir)):
         progress(PolicyPitfall(text))
     with suppress(ClusterError):  # a policy can be set before the roster
         for text, fix in vacancies_in(profile, roster_at(datadir)):

@@ -13,7 +13,7 @@ from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent._device.policies.vacancies import names_in
 from assent.cli.call import Call, common
 from assent.cli.policy.losses import lint_file_losses, lint_node
-from assent.cli.policy.thefts import loss_lines, token_report
+from assent.cli.policy.thefts import loss_lines, routing_facts, routing_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
 from cluster.errors import ConfigError, UsageError, one_line
 from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
@@ -299,6 +299,7 @@ def _facts(survey: Survey) -> dict[str, object]:
                 "sats": loss.sats,
                 "fees_sats": loss.fees_sats,
                 "total_sats": loss.total_sats,
+                "loop_out_sats": loss.loop_out_sats,
                 "exact": loss.exact,
                 "waits": loss.waits,
                 "plan": [
@@ -308,6 +309,7 @@ def _facts(survey: Survey) -> dict[str, object]:
             }
             for loss in survey.losses
         ],
+        "routing": routing_facts(survey),
         "notes": list(survey.notes),
         "unchecked": list(survey.unchecked),
     }
@@ -340,7 +342,7 @@ def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
         lines += wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
     else:
         lines += wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
-    lines += ["", *loss_lines(survey), "", *token_lines]
+    lines += ["", *loss_lines(survey), "", *token_lines, *routing_lines(survey)]
     return [*lines, *(line for note in survey.notes for line in wrapped(f"Note: {note}.", "", "  "))]
 
 

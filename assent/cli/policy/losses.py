@@ -39,6 +39,7 @@ def lint_file_losses(
 def lint_node(call: Call) -> list[tuple[str, tuple[Remark, ...]]]:
     """Return, for each wallet of the running node, the remarks on its policy there and on single losses."""
     from assent._device.losses import wallet_views
+    from assent._device.policies.policies import has_only_electrum
     from policy.linting.attempts import wallet_facts
     from policy.linting.locks import lint_losses
     from policy.linting.profile import Known, lint
@@ -47,7 +48,13 @@ def lint_node(call: Call) -> list[tuple[str, tuple[Remark, ...]]]:
     node.require_running()
     by_wallet = []
     for view in wallet_views(node, node.status()):
-        known = Known(wallet_facts(view.membership), names_in(view.roster), wall_ms(), MAX_REQUEST_LIFE_MS)
+        known = Known(
+            wallet_facts(view.membership),
+            names_in(view.roster),
+            wall_ms(),
+            MAX_REQUEST_LIFE_MS,
+            has_only_electrum=has_only_electrum(node.datadir),
+        )
         remarks = (*lint(view.profile, known), *lint_losses(view.membership, now_ms=wall_ms()))
         by_wallet.append((f"wallet {view.name}", remarks))
     if not by_wallet:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from policy.exposure.survey import Survey
     from policy.exposure.tokens import TokenLoss, TokenSurvey
 
-__all__ = ["loss_lines", "token_report"]
+__all__ = ["loss_lines", "routing_facts", "routing_lines", "token_report"]
 
 
 def loss_lines(survey: Survey) -> list[str]:
@@ -38,7 +38,26 @@ def loss_lines(survey: Survey) -> list[str]:
                 lines.append(
                     f"      of the total, burnt in fees: {_bound(anywhere.fees_sats, is_exact=False)}"
                 )
+            if anywhere.loop_out_sats != 0:
+                lines.append(
+                    f"      of the total, by loop outs: {_bound(anywhere.loop_out_sats, is_exact=False)}"
+                )
     return [*lines, *_unchecked_lines(survey.unchecked), "  What is left of grants comes on top."]
+
+
+def routing_lines(survey: Survey) -> list[str]:
+    """Return the lines about the sums that forwards and loop outs put at risk."""
+    return [line for text in survey.routing.sentences() for line in wrapped(f"At risk: {text}.", "", "  ")]
+
+
+def routing_facts(survey: Survey) -> dict[str, object]:
+    """Return the same sums as JSON."""
+    risk = survey.routing
+    return {
+        "forward_open_sats": risk.forward_sats,
+        "loop_out_open_sats": risk.loop_out_sats,
+        "loop_out_fees": [{"window": str(window), "sats": sats} for window, sats in risk.loop_out_fees],
+    }
 
 
 def _total(loss: Loss) -> str:

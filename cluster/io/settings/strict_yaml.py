@@ -53,6 +53,7 @@ _NUMBER_LIKE = re.compile(
     r"[0-9][0-9_]*[eE][-+]?[0-9]+|\.(?:inf|Inf|INF|nan|NaN|NAN))"
 )
 _HEX_KEY = re.compile(r"[0-9a-fA-F]{64}")  # one key in 256 starts with `0b`, like a binary number
+_HEX_ID = re.compile(r"[0-9a-fA-F]{12,}")  # as a key, an id is text even if it looks like a number
 _BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n", "true", "false"})
 _RESERVED_WORDS = _BOOLEAN_LIKE | {"null"}
 # Characters that can make a person read the file differently from the program: control characters, unusual
@@ -360,6 +361,8 @@ class _Builder:
             raise self._fail(event, path, "has an empty key; give it a name")
         if len(key) > MAX_KEY:
             raise self._fail(event, path, f"has a key longer than {MAX_KEY} characters; shorten it")
+        if _HEX_ID.fullmatch(key):
+            return
         if not event.style and not isinstance(self._plain(event), str):
             raise self._fail(event, path, f"has the invalid key {shown(key, 40)}; a key must be a word")
 
