@@ -154,6 +154,7 @@ nav:
       - Lightning:
           - internals/channels.md
           - internals/channel-payments.md
+          - internals/forwarding.md
           - internals/channel-duties.md
           - internals/channel-members.md
           - internals/channel-recovery.md

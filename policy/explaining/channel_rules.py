@@ -190,14 +190,14 @@ IN_THE_LOG = {
     ),
     "policy-log-certificate": Rule("A certificate has valid acknowledgements of enough members.", _HOST),
     "policy-log-verdicts": Rule(
-        "A new channel, or a fact about one, has valid and unexpired verdicts of enough members.", _HOST
+        "A new channel, a forward or a fact has valid and unexpired verdicts of enough members.", _HOST
     ),
     "policy-log-step": Rule(
         "A step names a known channel at the right stage, and a wallet has at most 128 channels.",
         "close a channel if the wallet is full; otherwise the host is faulty",
     ),
     "policy-channel-once": Rule(
-        "No channel id, book, key index, funding coin or approval of a payment serves twice.",
+        "No channel id, book, key index, funding coin or approval of a payment or forward serves twice.",
         "deal a new book, or make a new payment",
     ),
     "policy-channel-signers": Rule(
@@ -240,21 +240,34 @@ IN_THE_LOG = {
     ),
     "policy-commitment-payment-approved": Rule(
         "Our HTLCs belong to a payment that w members approved, have its hash, and sum to at most its amount and fee "
-        "cap. None is added once the preimage is known.",
+        "cap. None is added once the preimage is known. The only other HTLCs of ours are forwards.",
         _HOST,
     ),
     "policy-commitment-htlc-cltv-range": Rule("No HTLC of ours expires after the last block of its payment.", _HOST),
     "policy-commitment-payment-settled-preimage": Rule("Our HTLC is paid out only against its preimage.", _HOST),
     "policy-payment-ended": Rule("A payment ends only when it has no open HTLC, and with its true result.", _HOST),
     "policy-htlc-one-use": Rule(
-        "Only an irrevocable incoming HTLC is accepted, settled or failed, each once, and none after its removal.",
+        "Only an irrevocable incoming HTLC is accepted or forwarded, never both, and settled or failed, each once.",
         _HOST,
     ),
     "policy-preimage-paid": Rule(
         "A preimage is opened only for accepted HTLCs that have its hash and sum to the invoice's amount or more.",
         _HOST,
     ),
-    "policy-htlc-fail": Rule("An accepted HTLC is never failed.", _HOST),
+    "policy-htlc-fail": Rule(
+        "An accepted HTLC is never failed. A forwarded one is failed only if we added no HTLC for it, or if members "
+        "see that ours is gone and the log has no preimage.",
+        _HOST,
+    ),
+    "policy-routing-balanced": Rule(
+        "Our HTLC for a forward has the incoming one's hash, is no larger, and has 3,000 sat or more.",
+        "the forward fails and nothing is lost; the payer must send 3,000 sat or more, and the route hint's fee",
+    ),
+    "policy-routing-cltv-delta": Rule(
+        "Our HTLC for a forward expires 288 blocks or more before the incoming one, and at most 8 forwards are open.",
+        "the forward fails and nothing is lost; the payer must follow the route hint, or try again later",
+    ),
+    "policy-routing-deltas-only-htlc": Rule("A forwarded HTLC is settled only with its preimage in the log.", _HOST),
     "policy-htlc-in-time": Rule(
         "A member opens a preimage only while it sees each funding coin unspent, and each accepted HTLC has 36 + 12t "
         "blocks left.",

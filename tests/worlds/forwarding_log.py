@@ -8,6 +8,7 @@ from worlds.paying_log import EXPIRY, FEE_MSAT, MSAT
 from lightning.log import queries
 from lightning.log.forward_queries import add_of, forward_of
 from lightning.log.forwarding import DELTA_BLOCKS
+from lightning.log.opening import first_balances
 from lightning.log.state import Add, Fail
 from lightning.log.steps import StartForward
 from lightning.preimages import hash_of
@@ -39,6 +40,19 @@ class Forwards(paying_log.Payments):
         if is_irrevocable:
             self.exchange()
         return self.peer.sent[-1].htlc
+
+    def many_incoming(self, count):
+        htlcs = [self.incoming(is_irrevocable=False) for _ in range(count)]
+        self.exchange()
+        return htlcs
+
+    @property
+    def gain_msat(self):
+        """How much more our newest commitments pay us than the first ones."""
+        return sum(
+            it.ours[-1].balances.ours_msat - first_balances(it.proposal).ours_msat
+            for it in self.state.channels
+        )
 
     def forward_of(self, htlc, **changes):
         """Return the forward of an upstream HTLC for the next entry."""

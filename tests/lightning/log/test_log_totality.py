@@ -5,7 +5,7 @@ from random import Random
 import msgspec
 import pytest
 from msgspec.structs import replace
-from worlds import paying_log
+from worlds import forwarding_log, paying_log
 from worlds.channel_log import World, tag_of
 from worlds.full_wallet import full_channel
 
@@ -27,7 +27,7 @@ from lightning.log.state import (
     Settle,
     State,
 )
-from lightning.log.steps import Entry, FactKind, Open, Rename, Seen
+from lightning.log.steps import Entry, FactKind, Open, Rename, Seen, Unforward
 from lightning.log.tags import Tag
 from lightning.terms import Htlc
 from lightning.values import MAX_HTLCS, OLD_MAX_CHANNELS, Refusal, decode, encode
@@ -102,6 +102,23 @@ def test_a_hostile_entry_about_payments_raises_nothing_but_a_refusal():
     world.see_failures()
     world.end(payment)
     assert len(refusals_of_mutations(world, Random(35), 60)) >= 10
+
+
+@pytest.mark.slow
+def test_a_hostile_entry_about_forwards_raises_nothing_but_a_refusal():
+    world = forwarding_log.World(2, 3).open_both()
+    paid, failed, cut, refused = map(world.start, world.many_incoming(4))
+    adds = (world.adding(forward, nth=nth) for nth, forward in enumerate((paid, failed, cut)))
+    world.update(*adds, before=(Unforward(refused.id),))
+    world.exchange()
+    world.peer_settles(paid)
+    world.peer_fails(1)
+    world.exchange()
+    world.see_failures()
+    world.answer_upstream()
+    for side in (world.down, world.up):
+        world.commit(side().seen(FactKind.CLOSED), world.seen(FactKind.RESOLVED))
+    assert refusals_of_mutations(world, Random(69), 60) >= {Tag.ROUTING_BALANCED, Tag.HTLC_ONE_USE}
 
 
 def refusals_of_mutations(world, random, count):
