@@ -312,9 +312,8 @@ class Watchers:
             for path in ((0, 0), (1, CLOSING_INDEX))
             for outpoint, output in self.chain.unspent(keys.wallet_script(self.parties.group, *path)).items()
         ]
-        self.sight = Sight(
-            tip, self.feerate, self.scan.traces(tip), coins, dict(self.conflicts), dict(self.refused)
-        )
+        more = dict(self.conflicts), dict(self.refused), self.chain.checks_witnesses
+        self.sight = Sight(tip, self.feerate, self.scan.traces(tip), coins, *more)
         for member in self.members:
             member.claiming.see(self.sight, self.now)
 

@@ -435,7 +435,7 @@ class Cluster(Nodes):
             WalletCoin(c.outpoint.txid, c.outpoint.vout, c.amount_sats, c.path.branch, c.path.index)
             for c in coins
         ]
-        claiming.see(Sight(chain.tip, self.feerate, traces, seen), self.now)
+        claiming.see(Sight(chain.tip, self.feerate, traces, seen, checks_witnesses=True), self.now)
         on_chain = WalletOnChain(
             self.balance_sats(),
             {coin.outpoint: CoinFacts(1, 0) for coin in coins},
