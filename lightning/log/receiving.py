@@ -126,7 +126,7 @@ def check_forwarded_removal(held: Forwarding, update: Fail | Settle) -> None:
     """Raise Refusal unless we settle with the preimage. A forward that may be failed has left the state."""
     if isinstance(update, Fail):
         raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is forwarded, and the next peer may be paid for it")
-    if held.preimage is None:
+    if isinstance(update, Settle) and held.preimage is None:
         reason = f"HTLC {update.id} is forwarded, and the log lacks its preimage"
         raise Refusal(Tag.ROUTING_DELTAS_ONLY_HTLC, reason)
 
