@@ -600,10 +600,10 @@ class Cluster(Nodes):
         """Return an invoice of the peer or of a node in its network, and the preimage."""
         return self.peer.network.invoice(msat, self.now_s, payee, **terms)
 
-    def order(self, invoice, max_fee_msat=5_000, blocks=1_000, entries=128, life_ms=DAY_MS):
+    def order(self, invoice, max_fee_msat=5_000, blocks=1_000, entries=128, life_ms=DAY_MS, **more):
         """Return the id and the client's signed request for a payment."""
         height = self.hosted().parts.records.state.height
-        order = PaymentOrder(invoice, max_fee_msat, self.blocks.tip + blocks, height + entries)
+        order = PaymentOrder(invoice, max_fee_msat, self.blocks.tip + blocks, height + entries, **more)
         body = Spending(write_order(order), "", fresh())
         subject = describe(self.wallet, body, self.seats["client"].identity.public)
         ids = {"wallet_id": self.wallet.wallet_id, "request_id": subject.request_id}

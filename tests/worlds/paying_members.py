@@ -100,10 +100,19 @@ class Payers(channel_members.World):
         return write_invoice(key or node_key(), "regtest", terms)
 
     def order(
-        self, sats=100, *, invoice="", cap=5_000, last_block=TIP + 2_000, ahead=128, sender="client", **more
+        self,
+        sats=100,
+        *,
+        invoice="",
+        cap=5_000,
+        last_block=TIP + 2_000,
+        ahead=128,
+        sender="client",
+        loop=None,
+        **more,
     ):
         invoice = invoice or self.invoice(round(1000 * sats))
-        content = write_order(PaymentOrder(invoice, cap, last_block, self.state.height + ahead))
+        content = write_order(PaymentOrder(invoice, cap, last_block, self.state.height + ahead, loop))
         body = Request(content, "", fresh(), **more)
         subject = describe(self.wallet, body, self.nodes.seats[sender].identity.public)
         ids = {"wallet_id": self.wallet_id, "request_id": subject.request_id}

@@ -9,6 +9,7 @@ from policy.judging import channel_tags, payments
 from tests.lightning.attacks import (
     test_tags_of_claims,
     test_tags_of_forward_entries,
+    test_tags_of_loops,
     test_tags_of_offers,
     test_tags_of_payments,
     test_tags_of_the_log,
@@ -17,6 +18,7 @@ from tests.lightning.attacks import (
 )
 
 FILES = (
+    test_tags_of_loops,
     test_tags_of_claims,
     test_tags_of_forward_entries,
     test_tags_of_offers,

@@ -12,12 +12,14 @@ from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.tails import PAYMENT_LENT
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import Subject
 from lightning.log.state import Payment
 from lightning.values import encode
+from policy.judging.loops import lent_terms
 
 
 class Payments:
@@ -42,7 +44,7 @@ class Payments:
     def spends(self, chain: RecordLog, result: Result) -> dict[int, Spend]:
         """Return what each payment that a node approved has cost or may cost, by the height of its booking.
 
-        A failed payment is left out. The node counted at least this much at every later verdict.
+        Failed payments and loans are left out. The node counted at least this much at every later verdict.
         """
         ended = {
             key: (entry, sats) for entry, record in chain.of(PaymentsEnded) for key, _, sats in record.ends
@@ -70,7 +72,7 @@ class Payments:
                 if cost_sats > (kept_sats or 0):
                     text = f"counted {kept_sats or 0:_} sat for a payment that the channel log charges {cost_sats:_}"
                     result.findings.append(_finding(chain, end_entry, booked, text))
-            if cost_sats:
+            if cost_sats and not PAYMENT_LENT.get(booked):
                 sats = min(spend.sent_sats, cost_sats)
                 paid = cost_sats, cost_sats - sats, (), ((facts[0], sats),), facts[3]
                 spends[entry.height] = Spend(payment.id, booked.budget_ms, *paid, by_channel=True)
@@ -108,7 +110,7 @@ class Payments:
             result.findings.append(Finding(name, self._run.chains_of(member)[0].file, text, None, payment.id))
 
     def _check_bookings(self, chain: RecordLog, result: Result) -> None:
-        requests, judged, policies = set[bytes](), dict[bytes, JudgedRecord](), dict[bytes, bytes]()
+        requests, judged, policies = set[bytes](), dict[bytes, JudgedRecord](), dict[bytes, PolicyRecord]()
         first = {entry.height for entry, _ in _first_bookings(chain)}
         for entry in chain.entries:
             match entry.body:
@@ -116,17 +118,26 @@ class Payments:
                     requests.add(_request_id(entry.body))
                 case JudgedRecord(request_id=request_id):
                     judged[request_id] = entry.body
-                case PolicyRecord(digest=digest):
-                    policies[entry.wallet_id] = digest
+                case PolicyRecord():
+                    policies[entry.wallet_id] = entry.body
                 case PaymentBooked(request_id=request_id) if not self._run.lacks_wallet(request_id):
                     result.checked += 1
                     fault = self._request_fault(entry, entry.body, request_id in requests)
                     if not fault and entry.height in first:
                         policy = policies.get(entry.wallet_id) or policies.get(NO_WALLET)
-                        fault = _verdict_fault(entry.body, judged.get(request_id), policy)
+                        fault = _verdict_fault(
+                            entry.body, judged.get(request_id), policy.digest if policy else None
+                        )
+                        fault = fault or self._loan_fault(entry.body, policy)
                     result.findings += [_finding(chain, entry, entry.body, fault)] if fault else []
                 case _:
                     pass
+
+    def _loan_fault(self, booked: PaymentBooked, policy: PolicyRecord | None) -> str:
+        if not PAYMENT_LENT.get(booked) or policy is None or (subject := self._subject(booked)) is None:
+            return ""
+        is_lent = lent_terms(self._run.profile(policy), subject.spend) is not None
+        return "" if is_lent else "left a payment out of its budgets that is no loop out under its policy"
 
     def _request_fault(self, entry: Entry, booked: PaymentBooked, is_stored: bool) -> str:
         subject = self._subject(booked)
