@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
+from assent._client.service_fields import (
+    address_of,
+    check_distinct,
+    entries_of,
+    flag_at,
+    number_of,
+    quantity_at,
+)
 from assent._client.values import duration_s
-from cluster.errors import UsageError
 from cluster.io.state_store.config import is_loopback, text_at, wrong_at
 from cluster.protocol.inputs.amounts import amount_sats
 from policy.profile.tree import Fields, Node, ProfileError, need_text
@@ -90,7 +94,7 @@ def _price(node: Node, least_sats: int) -> Price:
     fields = Fields(node, ("path", "price", "pass"))
     hint = "write a path like /paid, of up to 100 letters, digits and /._~-, that names no index file"
     path = _matching(fields, "path", _PATH, hint).rstrip("/") or "/"
-    pass_s = _quantity(fields, "pass", duration_s, _DAY_S, 365 * _DAY_S, "a time from 1s to 365d, like 24h")
+    pass_s = quantity_at(fields, "pass", duration_s, _DAY_S, 365 * _DAY_S, "a time from 1s to 365d, like 24h")
     return Price(path, _sats(fields, "price", 0, least_sats), pass_s)
 
 
@@ -117,22 +121,10 @@ def _matching(fields: Fields, key: str, pattern: str, hint: str) -> str:
 
 
 def _sats(fields: Fields, key: str, default: int, least: int) -> int:
-    sats = _quantity(
+    sats = quantity_at(
         fields, key, amount_sats, default, _MOST_SATS, "an amount from 1sat to 1btc, like 500sat"
     )
     if sats < least:
         why = f"is under {least} sat, so strangers could cheaply use up a channel's book, which closes it"
         raise wrong_at(fields, key, f"{why}; raise it, or add `allow_tiny_payments: true` under `public`")
     return sats
-
-
-def _quantity(
-    fields: Fields, key: str, parse: Callable[[str, str], int], default: int, most: int, what: str
-) -> int:
-    if default and fields.get(key) is None:
-        return default
-    hint = f"write {what}"
-    with suppress(UsageError):
-        if 1 <= (value := parse(need_text(fields.need(key, hint), hint), key)) <= most:
-            return value
-    raise wrong_at(fields, key, hint)

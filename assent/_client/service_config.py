@@ -23,6 +23,7 @@ from cluster.io.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, nearest, need_items, need_text
 
 if TYPE_CHECKING:
+    from assent._client.loop_out_config import LoopOutConfig
     from assent._client.public_config import PublicConfig
 
 __all__ = [
@@ -43,7 +44,7 @@ __all__ = [
 
 SECRET_PREFIX = "whsec_"  # noqa: S105 -- not a secret
 
-_KEYS = ("http", "public", "batch_every", "batch_size", "webhooks", "notify")
+_KEYS = ("http", "public", "batch_every", "batch_size", "webhooks", "notify", "loop_out")
 _HTTP_KEYS = ("listen", "certificate", "key", "requests_per_second")
 _WEBHOOK_KEYS = ("url", "secret", "events", "wallets", "allow_plain_http")
 _NOTIFY_KEYS = ("command", "ntfy", "token", "amounts", "events", "wallets", "allow_plain_http")
@@ -121,6 +122,7 @@ class ServiceConfig:
     batch_every_s: int = 60
     batch_size: int = 100
     public: PublicConfig | None = None
+    loop_out: LoopOutConfig | None = None
 
 
 def service_file(datadir: DataDir) -> Path:
@@ -192,6 +194,7 @@ def _service(tree: Node) -> ServiceConfig:
     return ServiceConfig(
         http=http,
         public=public,
+        loop_out=_loop_out(fields.get("loop_out")),
         webhooks=webhooks,
         notify=notify,
         batch_every_s=_batch_every(fields.get("batch_every")) or defaults.batch_every_s,
@@ -239,6 +242,14 @@ def _public(node: Node | None) -> PublicConfig | None:
     from assent._client.public_config import parse_public
 
     return parse_public(node)
+
+
+def _loop_out(node: Node | None) -> LoopOutConfig | None:
+    if node is None:
+        return None
+    from assent._client.loop_out_config import parse_loop_out
+
+    return parse_loop_out(node)
 
 
 def _with_tls_if_exposed(node: Node, http: HttpConfig) -> HttpConfig:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TypeVar
 
 from cluster.errors import UsageError
+from cluster.io.state_store.config import wrong_at
 from cluster.process.gateway_config import listening
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_items, need_text
 
-__all__ = ["address_of", "check_distinct", "entries_of", "flag_at", "number_of"]
+__all__ = ["address_of", "check_distinct", "entries_of", "flag_at", "number_of", "quantity_at"]
 
 _T = TypeVar("_T")
 _MAX_ENTRIES = 16
@@ -61,3 +63,16 @@ def address_of(node: Node) -> tuple[str, int]:
         return listening(f"127.0.0.1:{text}" if text.isdigit() else text)
     except UsageError:
         raise ProfileError(node.line, node.path, _LISTEN) from None
+
+
+def quantity_at(
+    fields: Fields, key: str, parse: Callable[[str, str], int], default: int, most: int, what: str
+) -> int:
+    """Parse a value with a unit, from 1 to `most`. It is required if `default` is 0."""
+    if default and fields.get(key) is None:
+        return default
+    hint = f"write {what}"
+    with suppress(UsageError):
+        if 1 <= (value := parse(need_text(fields.need(key, hint), hint), key)) <= most:
+            return value
+    raise wrong_at(fields, key, hint)

@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from assent._client.channels.invoices.invoices import OwnInvoice
+from assent._client.channels.loop_out.results import LoopOut
 from assent._client.channels.results import Channel, ChannelWallet
 from assent._client.channels.warnings import ChannelWarning
 from assent._client.holdings import Balance, Utxo
@@ -37,6 +38,9 @@ __all__ = [
     "InvoiceQuery",
     "InvoiceReply",
     "InvoiceRequest",
+    "LoopOutList",
+    "LoopOutReply",
+    "LoopOutRequest",
     "Nothing",
     "OutputRequest",
     "PaymentHash",
@@ -200,6 +204,27 @@ class InvoiceList(Struct, frozen=True):
 
     invoices: tuple[OwnInvoice, ...]
     next: str | None
+
+
+class LoopOutRequest(_Strict, frozen=True):
+    """A loop out to start. It names no provider, so that no token chooses whom the service connects to."""
+
+    key: _Key
+    sats: Annotated[int, Meta(ge=1, le=_MAX_MSAT // 1000)]
+    channel: ChannelId | None = None
+    max_cost_sats: Annotated[int, Meta(ge=1, le=_MAX_MSAT // 1000)] | None = None
+
+
+class LoopOutReply(Struct, frozen=True):
+    """One loop out."""
+
+    loop_out: LoopOut
+
+
+class LoopOutList(Struct, frozen=True):
+    """The recent and the open loop outs."""
+
+    loop_outs: tuple[LoopOut, ...]
 
 
 class ErrorReply(Struct, frozen=True):

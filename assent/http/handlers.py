@@ -20,6 +20,7 @@ from assent._client import holdings
 from assent._client.addresses.addresses import address_for_key
 from assent._client.books.export import csv_lines
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
+from assent._client.channels.loop_out.results import list_loop_outs
 from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
@@ -42,6 +43,7 @@ from assent.http.channels import ChannelReader
 from assent.http.commits import Commits
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
+from assent.http.loop_outs import loop_out_with_id, start_for_token
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
 from assent.http.sharing import Shared
@@ -58,6 +60,7 @@ from cluster.protocol.records.tokens import TokenRecord
 
 if TYPE_CHECKING:
     from assent._client.channels.offer_replies import OfferDesk
+    from assent._client.loop_out_config import LoopOutConfig
 
 __all__ = ["Call", "Handlers", "Reply"]
 
@@ -108,7 +111,12 @@ class Handlers:
     """Has a coroutine for each route, with the route's name. One whose route needs no token takes no `Call`."""
 
     def __init__(
-        self, progress: Progress, datadir: DataDir, keys: ConnectionKeys, desks: dict[bytes, OfferDesk]
+        self,
+        progress: Progress,
+        datadir: DataDir,
+        keys: ConnectionKeys,
+        desks: dict[bytes, OfferDesk],
+        loop_out: LoopOutConfig | None = None,
     ) -> None:
         self._datadir, self._keys, self._identity = datadir, keys, keys.identity()
         self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
@@ -118,6 +126,7 @@ class Handlers:
         self._coins = WalletThread(progress, datadir, "coins", _MOST_QUEUED)
         self._chain = WalletThread(progress, datadir, "chain", _MOST_SLOW)
         self._host = WalletThread(progress, datadir, "invoices", _MOST_QUEUED)
+        self._loops, self._loop_config = WalletThread(progress, datadir, "loop-outs", _MOST_SLOW), loop_out
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
@@ -137,7 +146,8 @@ class Handlers:
     def close(self) -> None:
         """Close the wallets and end the threads."""
         self._commits.close()
-        with_wallets = (self._writes, self._reads, self._coins, self._chain, self._host, *self._exports)
+        with_wallets = [self._writes, self._reads, self._coins, self._chain, self._host, self._loops]
+        with_wallets += self._exports
         for wallets in with_wallets:
             wallets.close()
         others = (self._checking, self._monitoring, self._channels.thread)
@@ -358,6 +368,22 @@ class Handlers:
         """Return one invoice."""
         invoice = await self._reads.run(call.wallet, call.token, lambda w: find_invoice(w, call.invoice))
         return Reply(bodies.InvoiceReply(invoice))
+
+    async def create_loop_out(self, call: Call[bodies.LoopOutRequest]) -> Reply:
+        """Start a loop out, or return the one that has its key."""
+        start = partial(start_for_token, self._loop_config, call.token, call.given)
+        loop, is_new = await self._loops.run(call.wallet, call.token, lambda w: start(self._session(w), w))
+        return Reply(bodies.LoopOutReply(loop), 201 if is_new else 200)
+
+    async def list_loop_outs(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return the recent and the open loop outs."""
+        loops = await self._reads.run(call.wallet, call.token, lambda wallet: list_loop_outs(wallet.ledger))
+        return Reply(bodies.LoopOutList(loops))
+
+    async def get_loop_out(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return one loop out."""
+        loop = await self._reads.run(call.wallet, call.token, lambda w: loop_out_with_id(w, call.payment_id))
+        return Reply(bodies.LoopOutReply(loop))
 
     async def get_metrics(self, call: Call[bodies.Nothing]) -> Reply:
         """Return the metrics of this device's processes."""

@@ -22,6 +22,7 @@ from cluster.protocol.keys.seed import ConnectionKeys
 
 if TYPE_CHECKING:
     from assent._client.channels.offer_replies import OfferDesk
+    from assent._client.loop_out_config import LoopOutConfig
 
 __all__ = ["HttpListening", "listening_socket", "needing_extra", "running", "serving_http"]
 
@@ -45,6 +46,7 @@ def serving_http(
     keys: ConnectionKeys,
     config: HttpConfig,
     desks: dict[bytes, OfferDesk] | None = None,
+    loop_out: LoopOutConfig | None = None,
 ) -> Iterator[int]:
     """Serve the API for the duration of a `with` block, and yield its port. The wallets' workers serve `desks`.
 
@@ -57,7 +59,7 @@ def serving_http(
     tls = Tls(config.certificate, config.key) if config.certificate and config.key else None
     with (
         listening_socket("the HTTP API", config.host, config.port) as listener,
-        closing(Handlers(progress, datadir, keys, {} if desks is None else desks)) as handlers,
+        closing(Handlers(progress, datadir, keys, {} if desks is None else desks, loop_out)) as handlers,
     ):
         connections = Connections(create_app(progress, handlers, config.requests_per_second), tls)
         with running(progress, "http", connections.accept(listener)):

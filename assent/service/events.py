@@ -66,6 +66,16 @@ class WalletCompleted(Event, frozen=True):
         return f"wallet {self.wallet} has every owner's acknowledgement, and can receive"
 
 
+class LoopOutStarted(Event, frozen=True):
+    """The service has started a loop out by itself."""
+
+    payment: str
+
+    def describe(self) -> str:
+        """Return its id, and why it was started."""
+        return f"loop out {self.payment} was started, because the channels can receive too little"
+
+
 class ServiceTrouble(Event, frozen=True):
     """A step has failed. `subject` names the payment, the wallet or the part of the service that it is about."""
 

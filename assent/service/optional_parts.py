@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from threading import Thread
 from typing import TYPE_CHECKING
 
 from assent._client.file_watch import wake_log_watches
@@ -72,13 +73,20 @@ class OptionalParts:
         start_deliveries(self._progress, self._datadir, settings)
         self.settings = settings
         wake_log_watches(self._datadir)
+        if settings.loop_out is not None and settings.loop_out.below_sats:
+            from assent.service.loop_outs import keep_receivable
+
+            given = self._progress, self._datadir, self._keys, settings.loop_out
+            Thread(target=keep_receivable, args=given, name="loop-outs", daemon=True).start()
 
     def _listen(self) -> None:
         if (config := self.settings.http) is not None:
             from assent.http.server import serving_http
 
             self._stack.enter_context(
-                serving_http(self._progress, self._datadir, self._keys, config, self.desks)
+                serving_http(
+                    self._progress, self._datadir, self._keys, config, self.desks, self.settings.loop_out
+                )
             )
 
     def _find_wallet(self) -> None:

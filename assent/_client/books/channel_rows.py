@@ -61,10 +61,8 @@ class ChannelRows:
             elif position is not None:
                 self.transfers[txid] = Transfer(RowKind.CHANNEL_FEE, channel, 0, -tx.change_sats)
         for loop, claim, sats in claim_transfers(ledger):
-            channel = loop.offer.channel.hex()
-            self.transfers[claim.txid] = Transfer(
-                RowKind.LOOP_OUT, channel, sats, claim.fee_sats, loop.payment
-            )
+            channel, fee_sats = loop.offer.channel.hex(), max(claim.fee_sats, sats - claim.sats)
+            self.transfers[claim.txid] = Transfer(RowKind.LOOP_OUT, channel, sats, fee_sats, loop.payment)
 
     def changes(self) -> list[Row]:
         """Return the pushes and the results of closes, oldest first."""

@@ -17,13 +17,15 @@ __all__ = ["claim_transfers", "in_transit_msat"]
 def claim_transfers(ledger: Ledger) -> Iterator[tuple[LoopOutRecord, LoopClaim, int]]:
     """Yield each claim that the balance counts, with its loop out and the sats that it takes from the channels."""
     for loop in all_loops(ledger.book):
-        yield from ((loop, claim, _moved_sats(ledger, loop)) for claim in _counted(ledger, loop))
+        # If the provider has locked several coins, all but the largest are a gift.
+        for rank, claim in enumerate(sorted(_counted(ledger, loop), key=lambda claim: -claim.sats)):
+            yield loop, claim, 0 if rank else _moved_sats(ledger, loop)
 
 
 def in_transit_msat(ledger: Ledger) -> int:
     """Return what is neither in the channels' accounts nor among the coins, less what is in both."""
     return 1000 * sum(
-        _moved_sats(ledger, loop) * ((has_left and not loop.failure) - len(_counted(ledger, loop)))
+        _moved_sats(ledger, loop) * ((has_left and not loop.failure) - bool(_counted(ledger, loop)))
         for has_left in (False, True)
         for loop in unbooked_loops(ledger.book, has_left=has_left)
     )

@@ -148,7 +148,8 @@ def _invoice_ended(invoice: StoredInvoice) -> Change:
 
 
 def _loop_ended(loop: LoopOutRecord, payment: Payment | None) -> Change:
-    assert payment is not None and payment.channel is not None  # they are stored together
+    assert payment is not None
+    assert payment.channel is not None  # they are stored together
     facts = loop.payment.hex(), payment.record.key or None, loop.offer.amount_sats
     if claim := loop.returned:
         return Change(

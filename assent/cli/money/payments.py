@@ -47,6 +47,7 @@ _BY_CHANNEL = {
 _ORIGINS = {
     "dashboard": "the dashboard",
     "python": "a Python program",
+    "service": "the wallet service",
     Origin.TERMINAL: "the client's own terminal",
     Origin.CHAIN: "elsewhere; it was found in a block",
 }
