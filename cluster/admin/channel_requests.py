@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.admin.channel_replies import HostApproved, LoopDebts, MemberChannel
-from cluster.admin.request_fields import Flag, Id, Index, Text
+from cluster.admin.request_fields import Flag, Id, Sats, Text
 from cluster.admin.requests import Request
 
 
@@ -30,7 +30,7 @@ class ForgiveDebts(Request[LoopDebts], frozen=True, tag="forgive-debts"):
 
     needs_proof = True
     wallet: Text
-    owed_sats: Index
+    owed_sats: Sats
 
 
 class MemberNeeds(Struct, frozen=True):

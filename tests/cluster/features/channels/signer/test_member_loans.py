@@ -1,6 +1,7 @@
 """How a member judges a loop out, what it keeps of it, and what its owner sees and can do."""
 
 import dataclasses
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -31,6 +32,8 @@ from cluster.signer.node.owner_commands import Freeze, Suspend
 from lightning.log.steps import Pay
 from policy.judging.channel_tags import LOOP_FEE, LOOP_OPEN, LOOP_TERMS
 from policy.judging.judge import judge
+from policy.trying.simulate import Event, simulate
+from policy.verdict import Outcome
 from tests.assent.test_node import datadir_of
 
 
@@ -62,7 +65,9 @@ def test_a_failure_frees_debt_and_cost_and_leaves_no_record_to_replay(world):
     world.fail(order)
     world.compact()
     assert world.debts() == LoopDebts(0, False, OPEN, 30_000)
-    assert not any(isinstance(read(it), ChannelVerdictRecord) for it in world.nodes.chain("node0").standing())
+    assert not any(
+        isinstance(read(it), ChannelVerdictRecord) for _, it in world.nodes.chain("node0").standing()
+    )
 
 
 def test_a_raised_fee_moves_to_fees_as_far_as_it_fits_and_the_rest_stays_owed():
@@ -77,7 +82,8 @@ def test_a_raised_fee_moves_to_fees_as_far_as_it_fits_and_the_rest_stays_owed():
 def test_without_the_section_it_is_a_payment_of_which_the_owner_is_warned():
     world = Lenders(text=ASKS)
     assert world.tags(world.loop()) == {"policy-velocity-sum"}
-    assert world.tags(order := world.loop(100)) == {UNDECIDED}
+    order = world.loop(100)
+    assert world.tags(order) == {UNDECIDED}
     question = world.members[0].node.signing.tickets.whole[order.payment.id].judgement.question
     assert any("NOT PROVEN" in line for line in question)
     world.owners_say(order, yes=True)
@@ -101,13 +107,31 @@ def test_an_extension_lends_only_what_its_base_does(world, base, codes):
     assert judge(dataclasses.replace(own, base=below), facts).codes == codes
 
 
+def test_a_replay_counts_neither_todays_debts_nor_a_loan_against_a_budget(world):
+    node, now, events = world.members[0].node, world.nodes.now, []
+    for order, said in ((world.loop(), Outcome.APPROVE), (world.order(), Outcome.ASK)):
+        world.approval(order, 0)
+        subject = node.signing.tickets.whole[order.payment.id].subject
+        world.asked(order)
+        facts = replace(node.judge.facts(subject, NO_REPLIES, now), chain=None)
+        events.append(Event(at_ms=now.wall_ms, facts=facts, said=said, signed=False))
+    assert not simulate(node.judge.profiles.profile_for(world.wallet_id), events).surprises
+
+
+def test_new_shares_keep_a_member_lending_unless_the_number_of_members_changes(world):
+    member, first = world.members[0].member, world.group
+    for more in (0, 1):
+        member.membership.group = SimpleNamespace(n=first.n + more, w=first.w, of_epoch=lambda _: first)
+        assert member.loans.debts(world.nodes.now).is_incomplete == bool(more)
+
+
 STOPS = {
     "policy-frozen": lambda world: world.nodes.answer("node0", Freeze(world.wallet_id)),
     "request-suspended": lambda world: world.nodes.answer(
         "node0", Suspend(world.nodes.seats["client"].identity.public)
     ),
     "policy-receive-only": lambda world: world.adopt(
-        world.members[0], lending(policy("")) + "receive_only: true"
+        world.members[0], lending(policy("")).replace("tiers: []", "") + "receive_only: true"
     ),
     "policy-deny": lambda world: world.adopt(
         world.members[0], lending() + "deny: [{name: all, when: {pays_only: anyone}}]"

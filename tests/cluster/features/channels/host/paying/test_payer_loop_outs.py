@@ -87,7 +87,7 @@ def test_a_member_that_watches_by_oracles_lends_and_takes_the_proof_at_six_block
         proof = loop_out(world, depth=5)
         for owed in (OWED, 0):
             world.sync()
-            assert len(shown(world, proof)[0]) == (2 if owed else 3)
+            assert len(shown(world, proof)[0]) == (0 if owed else 3)
             assert debts_at(world, SMALL).owed_sats == owed
             world.mine()
     finally:
