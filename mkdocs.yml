@@ -62,6 +62,7 @@ nav:
           - guides/pay-an-invoice.md
           - guides/hold-a-channel.md
           - guides/be-paid.md
+          - guides/get-inbound-liquidity.md
           - guides/sell-a-page.md
           - guides/connect-an-app.md
           - guides/fund-an-lnd-channel.md

@@ -207,6 +207,7 @@ SERVICE_SECTIONS = {
             ),
             "webhooks": ("none", "A list of up to 16 [endpoints](#webhooks)."),
             "notify": ("none", "A list of up to 16 [ways to notify people](#notify)."),
+            "loop_out": ("off", "The provider of [loop outs](#loop_out), and when to start one."),
         },
         "client",
         "http: true\nbatch_every: 10min",
@@ -228,6 +229,22 @@ SERVICE_SECTIONS = {
         },
         "client",
         "http:\n  listen: 0.0.0.0:8733\n  certificate: /etc/assent/api.pem\n  key: /etc/assent/api.key",
+    ),
+    "loop_out": Section(
+        "loop_out",
+        "The [loop outs](../guides/get-inbound-liquidity.md) that the service starts for tokens or by itself.",
+        {
+            "provider": (_REQUIRED, "The URL of its API. `http://` is for loopback and onion services."),
+            "max_cost": (
+                "none",
+                "The most that an offer may cost, with routing and the estimated mining fee.",
+            ),
+            "when_below": ("off", "Start one when the peers can send less than this amount."),
+            "amount": ("none", "What such a loop out pays. `when_below` needs it."),
+            "wallet": ("the only one", "The channel wallet that `when_below` is about."),
+        },
+        "client",
+        "loop_out:\n  provider: https://swaps.example\n  when_below: 200_000sat\n  amount: 500_000sat",
     ),
     "public": Section(
         "public",

@@ -8,7 +8,6 @@ from assent._client.service_fields import quantity_at
 from assent._client.values import amount_sats
 from cluster.errors import UsageError
 from cluster.io.state_store.config import text_at, wrong_at
-from cluster.io.walletdb.provider import check_provider
 from policy.profile.tree import Fields, Node, ProfileError, need_text
 
 __all__ = ["LoopOutConfig", "parse_loop_out"]
@@ -30,6 +29,8 @@ class LoopOutConfig:
 
 def parse_loop_out(node: Node) -> LoopOutConfig:
     """Parse the section. Raise ProfileError with the line number if it is invalid."""
+    from cluster.io.walletdb.provider import check_provider  # it loads the code of swaps
+
     fields = Fields(node, ("provider", "wallet", *_AMOUNTS))
     try:
         check_provider(provider := need_text(fields.need("provider", _PROVIDER), _PROVIDER))

@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec import Struct
 
+from assent._client.loop_out_config import LoopOutConfig
 from assent._client.public_config import PublicConfig
 from assent._client.service_config import (
     SECRET_PREFIX,
@@ -92,6 +93,7 @@ class ServiceSettings(Struct, frozen=True):
     restart_needed: bool
     secret: str | None
     public: PublicConfig | None = None
+    loop_out: LoopOutConfig | None = None
 
 
 def configure_service(
@@ -210,6 +212,7 @@ def _settings(datadir: DataDir, secret: str | None) -> ServiceSettings:
         restart_needed=needs_restart(datadir),
         secret=secret,
         public=config.public,
+        loop_out=config.loop_out,
     )
 
 

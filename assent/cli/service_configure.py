@@ -90,6 +90,9 @@ def _lines(settings: ServiceSettings) -> Iterator[str]:
             yield f"paywall {price.path}: {price.sats:,} sat for a pass of {duration(1000 * price.pass_s)}"
         for address in public.addresses:
             yield f"address {address.name}@{public.domain}: {address.min_sats:,} to {address.max_sats:,} sat"
+    if loop := settings.loop_out:
+        when = f"{loop.amount_sats:,} sat when less than {loop.below_sats:,} sat can be received"
+        yield f"loop outs with {loop.provider}: {when if loop.below_sats else 'only when a token asks'}"
     yield f"batches: every {settings.batch_every_s} s, of up to {settings.batch_size} outputs"
     yield from [f"webhook {entry.number}: {_described(entry)}" for entry in settings.webhooks] or [
         "no webhooks"

@@ -15,6 +15,9 @@ http:
 #   paywall: [{path: /paid, price: 500sat, pass: 24h}]
 #   addresses: [{name: tips}]
 
+# Make room in full channels (docs/guides/get-inbound-liquidity.md). With `provider` alone, only tokens start that.
+# loop_out: {provider: "https://swaps.example", when_below: 200_000sat, amount: 500_000sat, max_cost: 5_000sat}
+
 # Payments with `batch: true` share a transaction.
 batch_every: 60s                # how long they are collected, from 1s to 12h
 batch_size: 100                 # the most outputs in one, up to 2000; keep it below `max_outputs` of the policies
