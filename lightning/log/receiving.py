@@ -124,11 +124,11 @@ def check_removals(state: State, channel_id: bytes, updates: Iterable[Update]) -
 
 def check_forwarded_removal(held: Forwarding, update: Fail | Settle) -> None:
     """Raise Refusal unless we settle with the preimage. A forward that may be failed has left the state."""
-    if isinstance(update, Fail):
-        raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is forwarded, and the next peer may be paid for it")
     if isinstance(update, Settle) and held.preimage is None:
         reason = f"HTLC {update.id} is forwarded, and the log lacks its preimage"
         raise Refusal(Tag.ROUTING_DELTAS_ONLY_HTLC, reason)
+    if isinstance(update, Fail):
+        raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is forwarded, and the next peer may be paid for it")
 
 
 def without_finished(state: State) -> State:
