@@ -113,7 +113,8 @@ In a test case, `by_channel: true` makes `pay` such a payment and `fee` its cap,
 
 ### Forwards and loop outs
 
-Neither asks anybody, or uses a tier or a budget. A freeze and `receive_only` stop both.
+Neither asks anybody, or uses a tier or a budget.
+A freeze and `receive_only` stop both.
 Deny rules, intents and the limits on one payment also apply to a loop out.
 Each is on only if every `channels` section of a profile and its base has it.
 Writing or widening either loosens a profile, and so does a lower fee for forwards.
@@ -137,7 +138,8 @@ A renewed channel has a new id.
 | `fees` | the budget for those costs: provider, routing cap and mining | required: `{window: 30d, sum: 50_000sat}` |
 
 **A stolen client gets `open` once, and `fees` in each window.**
-A member allows (w-f)/(n-f) of both. Without `loop_out`, it judges a loop out as any other payment.
+A member allows (w-f)/(n-f) of both.
+Without `loop_out`, it judges a loop out as any other payment.
 
 """
 
