@@ -3,6 +3,7 @@
 from assent._client.addresses.addresses import NewAddress
 from assent._client.books.channels import ChannelFunds
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
+from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.results import (
     Channel,
@@ -112,6 +113,8 @@ __all__ = [
     "ChannelWarning",
     "ChannelWarningCode",
     "ChannelPayment",
+    "LoopOut",
+    "LoopOutStatus",
     "Via",
     "OwnInvoice",
     "InvoiceStatus",

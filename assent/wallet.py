@@ -15,6 +15,7 @@ from assent._client.books.export import csv_lines
 from assent._client.channels import overview as channel_overview
 from assent._client.channels.invoices import invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
+from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
@@ -36,6 +37,7 @@ from assent._client.paying import (
 )
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_named, on_wallet, wallet_beside
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
@@ -411,6 +413,40 @@ class Wallet(WalletAccess):
                     with on_wallet(command, name, key=key) as holder:
                         return channel_receipt_of(pay_by_channel(holder, by_channel))
             return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
+
+    def loop_out(
+        self,
+        sats: int,
+        *,
+        key: str,
+        provider: str,
+        channel: str = "",
+        max_fee_msat: int | None = None,
+        max_cost_sats: int | None = None,
+        wait_s: float = 0,
+    ) -> LoopOut:
+        """Pay `sats` through channels to the `provider` at a URL, and get them back on the chain, less fees.
+
+        Raises Waiting unless the coins are back after `wait_s` seconds. The wallet service then finishes it. Without
+        one, call again with the same key at every block: a claim that is not mined in time loses the amount.
+        """
+        from assent._client.channels.loop_out.following import follow_loop_out
+        from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
+
+        check_type(int, sats=sats)
+        check_type(str, key=key, provider=provider, channel=channel)
+        check_type(int, optional=True, max_fee_msat=max_fee_msat, max_cost_sats=max_cost_sats)
+        check_seconds(wait_s=wait_s)
+        wish = LoopWish(sats, provider, channel, max_fee_msat, max_cost_sats)
+        order = Order(PaymentKind.INVOICE, key=key, front_end="python")
+        with self._connected("loop out") as (client, wallet):
+            command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
+            return follow_loop_out(command, start_loop_out(command, wish, order)[0])
+
+    def loop_outs(self) -> tuple[LoopOut, ...]:
+        """Return all loop outs of this wallet as stored, newest first."""
+        with self._opened() as wallet:
+            return list_loop_outs(wallet.ledger, -1)
 
     def bump_fee(
         self,

@@ -320,7 +320,7 @@ class _Report:
             )
         if sweep.in_swaps_sats:
             warnings.append(
-                f"{sats(sweep.in_swaps_sats)} is locked in swaps; repeat the rescue after a refund"
+                f"{sats(sweep.in_swaps_sats)} is locked in swaps; repeat the rescue after a refund or a claim"
             )
         for warning in warnings:
             self.output.talk(warning, Level.WARNING)

@@ -15,6 +15,7 @@ from assent._client.channels.capacity import CapacityWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
+from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
@@ -70,6 +71,7 @@ class ChannelWorker:
             InvoiceWatch(wallet.ledger, line),
             CapacityWatch(wallet, line, self._check),
         )
+        self._prover = Prover(wallet.ledger, line)
         self._history = HistoryUpkeep(wallet.ledger, line)
         self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
         self._receipt_watch: ReceiptWatch | None = None
@@ -95,6 +97,7 @@ class ChannelWorker:
         if arrived or is_due or version != self._version or self._line.inbox.has_verdicts:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
+            self._prover.step()
         if self._receipt_watch or any(item.metadata for news in arrived for item in news.invoices):
             has_changed |= self._receipts().step(arrived)
         self._version = version
@@ -112,7 +115,11 @@ class ChannelWorker:
         channels = self._ledger.index.channels
         is_open = bool(channels.requested()) or next(channels.waiting_tokens(), None) is not None
         must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed
-        look_at = self._look_at if must_look else max(self._look_at, self._invoices.due_at)
+        look_at = (
+            self._look_at
+            if must_look
+            else max(self._look_at, min(self._invoices.due_at, self._prover.due_at))
+        )
         expects_news = look_at < math.inf or self._capacity.is_asking or self._desk.is_busy
         return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))
 

@@ -6,11 +6,12 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from assent._client.holdings import freshness
 from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.loading import Extent
+from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.swaps import has_unfinished_swaps
@@ -32,6 +33,9 @@ from assent.service.signer import ServiceSigner
 from assent.service.suspended import SuspendedDevices
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Network
+
+if TYPE_CHECKING:
+    from assent._client.channels.loop_out.driver import LoopDriver
 
 __all__ = ["WalletWorker"]
 
@@ -78,6 +82,8 @@ class WalletWorker:
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
+        self._loops: LoopDriver | None = None
+        self._claims = Retry(_LONGEST_RETRY_S)
         self._sync_at = self._load_all_at = 0.0
         self._statuses: dict[bytes, Status] = {}
         self._due_ids: set[bytes] = set()
@@ -87,7 +93,7 @@ class WalletWorker:
         self._load()
 
     def has_work(self) -> bool:
-        """Return True if a payment or a swap is unfinished. Otherwise, stop following all requests."""
+        """Return True if a payment, a swap or a loop out is unfinished. Otherwise, stop following all requests."""
         if (stamp := log_stamp(self._datadir)) != self._stamp and not self._is_unaffected(stamp):
             self._load()
         index = self._wallet.ledger.index
@@ -96,7 +102,7 @@ class WalletWorker:
         if index.queue.has_unfinished() or has_unfinished_swaps(self._wallet.book, self._wallet.swaps):
             return True
         self._signer.with_news(self._state)
-        return False
+        return bool(open_loops(self._wallet.book))
 
     def step(self) -> bool:
         """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
@@ -206,6 +212,7 @@ class WalletWorker:
             self._reconnect = Retry(_LONGEST_RECONNECT_S)
             if wallet.backend_and_tip != before:
                 self._on_new_tip(is_reconnected=not before)
+            self._drive_loop_outs()
             if has_news:
                 self._record_refunds()
         if has_news:
@@ -228,6 +235,16 @@ class WalletWorker:
 
     def _inputs(self) -> object:
         return log_stamp(self._datadir), self._wallet.book.version(), self._wallet.backend_and_tip
+
+    def _drive_loop_outs(self) -> None:
+        if open_loops(self._wallet.book):
+            from assent._client.channels.loop_out.driver import LoopDriver  # it loads channel code
+
+            self._loops = self._loops or LoopDriver(self._wallet, self._client.keys)
+            if not (errors := self._loops.step()):
+                self._claims = Retry(_LONGEST_RETRY_S)
+            for error in errors:
+                self._claims.report(self._wallet.progress, ServiceTrouble.of("loop outs", error))
 
     def _record_refunds(self) -> None:
         try:

@@ -47,7 +47,7 @@ def exit_coins_sats(coins: CoinSet, without: Collection[Coin] = ()) -> list[int]
     """Return the amounts of the coins that can pay for a forced close, as far as this client knows."""
     spent = {coin.outpoint for coin in without}
     # Members pay with a frozen coin too, but never with unconfirmed change.
-    unused = (*coins.by_use[Use.AVAILABLE], *coins.by_use[Use.FROZEN])
+    unused = (*coins.by_use[Use.AVAILABLE], *coins.by_use[Use.FROZEN], *coins.unproven)
     return [it.coin.amount_sats for it in unused if it.height and it.ripe and it.coin.outpoint not in spent]
 
 

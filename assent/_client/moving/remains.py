@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from msgspec import Struct
 
+from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payments.coins import CoinSet, Use, classify
 from assent._client.payments.selection import unlocked_coins
@@ -94,6 +95,8 @@ def _open_payments(wallet: SyncedWallet) -> Iterator[str]:
     for payment in state.payments.values():
         if state.stage(payment) in _REFUNDABLE:
             yield f"{summarise(payment, network)} may still be refunded; see `assent swap list`"
+    for loop in open_loops(wallet.book):
+        yield f"loop out {loop.payment.hex()[:12]} has not ended; see `assent channel loop-outs`"
 
 
 def _left(reason: str, coins: Sequence[Coin], why: str) -> Left:

@@ -9,6 +9,7 @@ from taproot import OutPoint
 
 __all__ = [
     "all_loops",
+    "awaited_sats",
     "is_proof_overdue",
     "kept_coins",
     "loop_of",
@@ -66,6 +67,13 @@ def kept_coins(book: WalletDb, now_ms: int) -> set[OutPoint]:
     """Return the claims' outputs that stay unspent, because a member takes only an unspent coin as proof."""
     loops = (loop for loop in open_loops(book) if not is_proof_overdue(loop, now_ms))
     return {OutPoint(claim.txid, 0) for loop in loops for claim in loop.claims}
+
+
+def awaited_sats(book: WalletDb) -> int:
+    """Return what open loop outs may yet bring, which no block has brought so far."""
+    query = "SELECT 1 FROM tx WHERE txid = ? AND height IS NOT NULL"
+    loops = (loop for loop in open_loops(book) if not any(book.rows(query, it.txid) for it in loop.claims))
+    return sum(loop.offer.lockup_sats for loop in loops if not loop.failure)
 
 
 def _select(book: WalletDb, clause: str, *values: object) -> list[LoopOutRecord]:

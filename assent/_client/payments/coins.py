@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from assent._client.payment_state.intents import promised_coins
+from assent._client.payment_state.loop_outs import kept_coins
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import Objection
@@ -40,7 +41,7 @@ class CoinSet:
 
     `taken` maps the reserved coins that other clients are spending to those clients' names. `objections` has
     the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
-    So are the coins that are `promised` to an unused intent.
+    So are the coins that are `promised` to an unused intent. `unproven` has the reserved coins of loop outs.
     """
 
     wallet: SyncedWallet
@@ -49,6 +50,7 @@ class CoinSet:
     taken: dict[OutPoint, str]
     objections: dict[OutPoint, Objection]
     promised: set[OutPoint]
+    unproven: list[Utxo]
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
@@ -94,6 +96,7 @@ class CoinSet:
         parts = []
         taken = [held.coin for held in self.by_use[Use.RESERVED] if held.coin.outpoint in self.taken]
         taken_sats = sum(coin.amount_sats for coin in taken)
+        unproven_sats = sum(held.coin.amount_sats for held in self.unproven)
         if holders := self.holders():
             network = self.wallet.book.wallet.network
             named = ", ".join(summarise(payment, network) for payment in holders[:_MAX_NAMED])
@@ -101,7 +104,8 @@ class CoinSet:
             verb = "channel close" if all(payment.is_funding for payment in holders) else "cancel"
             command = f"assent {verb} {holders[0].short_id if len(holders) == 1 else 'ID'}"
             parts.append(
-                f"{sats(self.total_sats(Use.RESERVED) - taken_sats)} is reserved by {named}{more}, until `{command}`"
+                f"{sats(self.total_sats(Use.RESERVED) - taken_sats - unproven_sats)} is reserved by {named}{more}, "
+                f"until `{command}`"
             )
         if taken:
             clients = ", ".join(sorted(set(self.taken.values())))
@@ -111,6 +115,11 @@ class CoinSet:
             parts.append(
                 f"{sats(taken_sats)} is being spent by client {clients}; "
                 f"`--coins {points}` takes it anyway, and then only one of the payments can be mined"
+            )
+        if self.unproven:
+            parts.append(
+                f"{sats(unproven_sats)} is kept until the members have seen a loop out return; `--coins "
+                f"{self.unproven[0].coin.outpoint}` takes it anyway, and they may then lend less"
             )
         if frozen_sats := self.total_sats(Use.FROZEN):
             parts.append(f"{sats(frozen_sats)} is frozen, until `assent label COIN --thaw`")
@@ -158,6 +167,7 @@ def classify(
         *(point for payment in released for attempt in payment.attempts for point in attempt.inputs),
     }
     elsewhere, taken = taken_coins(wallet), dict[OutPoint, str]()
+    proofs, unproven = kept_coins(wallet.book, state.now_ms) - kept, list[Utxo]()
     for outpoint, held in utxos.items():
         if outpoint.txid in gone:
             continue
@@ -168,10 +178,13 @@ def classify(
         elif elsewhere and outpoint in elsewhere and outpoint not in kept:
             by_use[Use.RESERVED].append(held)
             taken[outpoint] = elsewhere[outpoint]
+        elif proofs and held.height and outpoint in proofs:
+            by_use[Use.RESERVED].append(held)
+            unproven.append(held)
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
     promised = promised_coins(wallet.book, state.now_ms) & utxos.keys()
-    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos), promised)
+    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos), promised, unproven)
 
 
 def unfrozen_sats(wallet: SyncedWallet) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from assent._client.payment_state.loop_outs import loop_with_hash
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, InvoiceStage, Status
 from assent._client.payments import bills
@@ -62,6 +63,8 @@ def check_unpaid(wallets: AllWallets, order: Order, replaced_id: bytes = b"") ->
         check_hides_no_id(wallets, order.key)
     for invoice in order.invoices:
         _check_no_swap(wallets, order, invoice)
+        if any(loop_with_hash(ledger.book, invoice.payment_hash) for _, ledger in wallets):
+            raise _used_hash()  # its preimage may be public, so that any node on the route could take the money
 
 
 def _rivals(wallets: AllWallets, order: Order, replaced_id: bytes) -> set[bytes]:

@@ -11,6 +11,7 @@ from msgspec import structs
 
 from assent._client.backups.backups import export_backup
 from assent._client.members.boards import node_beside
+from assent._client.payment_state.loop_outs import awaited_sats
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.rescue.coins import Group, RescueCoins, SentPayment
@@ -113,7 +114,7 @@ class Sweep:
         staying: why each other coin of the wallet was skipped.
         foreign: the listed coins that are not this wallet's.
         sent: the unconfirmed payments that may be on the network.
-        in_swaps_sats: what may yet come back to the wallet as a refund.
+        in_swaps_sats: what may yet come back to the wallet as a refund, or from a loop out.
     """
 
     parts: tuple[Part, ...] = ()
@@ -268,7 +269,11 @@ def sweep_of_wallet(wallet: SyncedWallet, order: RescueOrder) -> Sweep:
     parts = [replace(part, replaces=coins.replaced_by(part.coins)) for part in parts]
     sent = coins.sent_payments({outpoint for part in parts for outpoint in part.coins})
     return Sweep(
-        tuple(parts), builder.deferred, builder.staying, sent=sent, in_swaps_sats=wallet.swaps.locked_sats()
+        tuple(parts),
+        builder.deferred,
+        builder.staying,
+        sent=sent,
+        in_swaps_sats=wallet.swaps.locked_sats() + awaited_sats(wallet.book),
     )
 
 

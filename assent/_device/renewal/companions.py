@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client.members.boards import known_board
-from assent._client.payments.renewing import reissue_instructions
+from assent._client.payments.renewing import reissue_instructions, reseal_loop_outs
 from assent._client.tokens.tokens import reissue_tokens
 from assent._device.datadir import make_part
 from cluster.io.storage.datadir import DataDir
@@ -51,6 +51,8 @@ def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
         sealed = seal_seed(seed, passphrase, cost_of(read_private(datadir.seed_file), purpose="seed"))
         with opened(place) as party:
             share_board(board, party)
+            if member.kind == "client":
+                reseal_loop_outs(party, passphrase, seed.keys(party.config.network))
             _change_keys(party, member, seed, sealed)
         seed.wipe()
 

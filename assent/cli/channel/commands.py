@@ -10,6 +10,7 @@ from assent.cli.channel.closing import close
 from assent.cli.channel.forgiving import forgive
 from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
+from assent.cli.channel.loop_out import loop_out, loop_outs
 from assent.cli.channel.opening import open_command
 from assent.cli.channel.options import LIMITS
 from assent.cli.channel.recovery import address, host, recover
@@ -29,6 +30,8 @@ __all__ = ["channel"]
         accept,
         listed,
         show,
+        loop_out,
+        loop_outs,
         renew,
         close,
         address,

@@ -1,11 +1,12 @@
-"""A client for submarine swap providers (Boltz REST API, version 2). Every offer is verified before it is used."""
+"""A client for swap providers (Boltz REST API, version 2). Every offer is verified before it is used."""
 
 from __future__ import annotations
 
 import re
+import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -16,8 +17,10 @@ from cluster.errors import Misbehaviour, PeerError, Refused, UsageError, one_lin
 from cluster.io.state_store.config import address_of
 from cluster.io.state_store.protocol import StoreUnavailable
 from policy.profile.wording import sats
-from taproot import Invoice, PublicWallet, Swap, address_to_script
+from taproot import Invoice, Network, PublicWallet, Swap, address_to_script
+from taproot.invoices import read_invoice
 from taproot.leaves import LEAF_VERSION
+from taproot.spend import LoopTerms
 from taproot.swaps import index_for, prove, refund_key
 
 if TYPE_CHECKING:
@@ -28,6 +31,9 @@ MAX_REPLY_BYTES = 64 * 1024
 
 LEAST_BLOCKS, MOST_BLOCKS = 6, 12_960
 """Bounds on an offer's timeout: about an hour to 90 days. The nodes' policies may be stricter."""
+
+MOST_REVERSE_BLOCKS = 2_016
+"""The latest timeout of a reverse swap. No HTLC of ours lasts longer."""
 
 FEE_SATS, FEE_PERCENT = 10_000, 5
 """An offer is rejected if its fee exceeds both of these limits. The nodes' policies may be stricter."""
@@ -91,6 +97,18 @@ class _Offer(Struct, rename="camel"):
     id: object = None
 
 
+class _ReverseOffer(Struct, rename="camel"):
+    invoice: str
+    lockup_address: str
+    refund_public_key: str
+    timeout_block_height: int
+    onchain_amount: int
+    miner_fee_invoice: object = None
+
+
+_Reply = TypeVar("_Reply", _Offer, _ReverseOffer)
+
+
 class _Status(Struct, rename="camel"):
     status: str
     failure_reason: object = None
@@ -117,6 +135,8 @@ def ask_provider(
     offer = _request_offer(
         url,
         connector,
+        "submarine",
+        _Offer,
         {
             "from": "BTC",
             "to": "BTC",
@@ -150,14 +170,56 @@ def ask_provider(
                 f"the provider wants {sats(offer.expected_amount)} for an invoice of {sats(invoice.amount_sats)}"
             )
     except ValueError as wrong:
-        raise Misbehaviour(
-            f"{url} made an invalid offer: {str(wrong)[:200]}; nothing was paid, use another provider",
-            code="invalid-offer",
-        ) from None
+        raise _invalid_offer(url, wrong) from None
     return (
         swap,
         offer.expected_amount,
         offer.id if isinstance(offer.id, str) and _ID.fullmatch(offer.id) else "",
+    )
+
+
+def ask_reverse(
+    url: str, asked: tuple[int, bytes, bytes], network: Network, height: int, connector: Connector
+) -> tuple[Invoice, LoopTerms]:
+    """Ask for a reverse swap of (sats, payment hash, claim key), and verify the offer. Raise as `ask_provider` does.
+
+    The provider's scripts are not read, since its address must be the one that the terms give.
+    """
+    from taproot.reverse_swaps import MIN_TIMEOUT_BLOCKS, reverse_lockup
+
+    amount_sats, payment_hash, claim_key = asked
+    keys = {"preimageHash": payment_hash.hex(), "claimPublicKey": claim_key.hex()}
+    request = {"from": "BTC", "to": "BTC", "invoiceAmount": amount_sats, **keys}
+    offer = _request_offer(url, connector, "reverse", _ReverseOffer, request)
+    if offer.miner_fee_invoice:
+        raise Refused(
+            f"{url} wants a prepayment, which it could keep; nothing was paid, use another provider",
+            code="loop-prepayment",
+        )
+    try:
+        invoice, provider_key = read_invoice(offer.invoice, network), bytes.fromhex(offer.refund_public_key)
+        terms = LoopTerms(provider_key, claim_key, offer.timeout_block_height, offer.onchain_amount, 0)
+        if (invoice.payment_hash, invoice.amount_msat) != (payment_hash, 1000 * amount_sats):
+            raise ValueError("its invoice has another hash or amount")
+        if invoice.expires_s <= time.time():
+            raise ValueError("its invoice has expired")
+        if reverse_lockup(terms, payment_hash).script != address_to_script(offer.lockup_address, network):
+            raise ValueError("its address does not match the hash, the keys and the timeout")
+        if not MIN_TIMEOUT_BLOCKS <= (blocks := terms.timeout - height) <= MOST_REVERSE_BLOCKS:
+            raise ValueError(
+                f"its timeout is {blocks:_} blocks ahead, not {MIN_TIMEOUT_BLOCKS} to {MOST_REVERSE_BLOCKS:_}"
+            )
+        if not 0 <= amount_sats - terms.sats <= max(FEE_SATS, amount_sats * FEE_PERCENT // 100):
+            raise ValueError(f"it offers {sats(terms.sats)} for {sats(amount_sats)}")
+    except ValueError as wrong:
+        raise _invalid_offer(url, wrong) from None
+    return invoice, terms
+
+
+def _invalid_offer(url: str, wrong: ValueError) -> Misbehaviour:
+    return Misbehaviour(
+        f"{url} made an invalid offer: {str(wrong)[:200]}; nothing was paid, use another provider",
+        code="invalid-offer",
     )
 
 
@@ -210,12 +272,14 @@ def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnect
     )
 
 
-def _request_offer(url: str, connector: Connector, request: dict[str, str]) -> _Offer:
+def _request_offer(
+    url: str, connector: Connector, route: str, kind: type[_Reply], request: dict[str, object]
+) -> _Reply:
     try:
         with closing(_connection(url, connector, PATIENCE_S)) as connection:
             headers = {"Content-Type": "application/json"}
             status, body = connection.post(
-                "/v2/swap/submarine", msgspec.json.encode(request), headers, MAX_REPLY_BYTES
+                f"/v2/swap/{route}", msgspec.json.encode(request), headers, MAX_REPLY_BYTES
             )
     except StoreUnavailable as away:
         raise PeerError(
@@ -224,7 +288,7 @@ def _request_offer(url: str, connector: Connector, request: dict[str, str]) -> _
         ) from None
     with suppress(msgspec.MsgspecError, ValueError, RecursionError):
         if status in {200, 201}:
-            return msgspec.json.decode(body, type=_Offer)
+            return msgspec.json.decode(body, type=kind)
         raise Refused(
             f"{url} refused the swap: “{msgspec.json.decode(body, type=_ErrorReply).error[:200]}”",
             code="provider-refused",

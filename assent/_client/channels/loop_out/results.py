@@ -9,9 +9,9 @@ from msgspec import Struct
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, open_loops
 from assent._client.payment_state.model import Payment
-from assent._client.payments.errors import stop_error
-from assent._client.payments.wording import explain_channel
-from cluster.errors import ChainError, ClusterError, Misbehaviour, UsageError, one_line
+from assent._client.payments.errors import channel_failure
+from assent._client.payments.wording import explain_channel, explain_stop
+from cluster.errors import ChainError, ClusterError, Misbehaviour, NoQuorum, UsageError, one_line
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from taproot import RECEIVE, WalletPath
 
@@ -73,7 +73,8 @@ class LoopOut(Struct, frozen=True, kw_only=True):
 def loop_out_of(ledger: Ledger, loop: LoopOutRecord) -> LoopOut:
     """Return the facts of a stored loop out."""
     payment, offer = ledger.index.load(loop.payment), loop.offer
-    assert payment is not None and payment.channel is not None  # they are stored together
+    assert payment is not None  # they are stored together
+    assert payment.channel is not None
     channel, error = payment.channel, failure_of(loop, payment)
     claim = loop.returned or (loop.claims[-1] if loop.claims else None)
     [(awaited,)] = ledger.book.rows("SELECT awaited FROM loop_out WHERE payment = ?", loop.payment)
@@ -126,6 +127,7 @@ def failure_of(loop: LoopOutRecord, payment: Payment) -> ClusterError | None:
     if not loop.failure:
         return None
     errors = (
+        NoQuorum("its payment was not approved and sent in time", code="loop-not-sent"),
         Misbehaviour("the provider locked no coins in time", code="loop-lockup-missing"),
         Misbehaviour("the provider locked less than it had offered", code="loop-lockup-short"),
         Misbehaviour("the provider's coins are in a coinbase, or spent", code="loop-lockup-unusable"),
@@ -135,7 +137,9 @@ def failure_of(loop: LoopOutRecord, payment: Payment) -> ClusterError | None:
     if error := next((error for error in errors if error.code == loop.failure), None):
         return error
     if payment.stop is not None:
-        return stop_error(payment.stop, "")
+        error = channel_failure(payment)
+        error.args = (explain_stop(payment.stop),)  # its HTLC may still be out
+        return error
     return ChainError("the payment ended in a closed channel", code="loop-payment-failed")
 
 

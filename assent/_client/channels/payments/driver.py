@@ -18,6 +18,7 @@ from assent._client.channels.payments.results import store_results
 from assent._client.channels.payments.verdicts import VerdictWatch
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
@@ -149,7 +150,13 @@ class PaymentDriver:
         if not due or (latest := self._latest(due[0])) is None:
             return bool(stops)
         self._ledger.append(
-            [request_or_stop(self._line, self._authority, p, p.channel, latest) for p in due if p.channel]
+            [
+                request_or_stop(
+                    self._line, self._authority, p, p.channel, latest, loop_of(self._ledger.book, p.id)
+                )
+                for p in due
+                if p.channel
+            ]
         )
         return True
 

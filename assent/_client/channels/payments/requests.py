@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Container
 from itertools import islice, zip_longest
 
+from assent._client.channels.loop_out.rules import terms_of
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.channels.payments.proofs import trouble_of
@@ -20,6 +21,7 @@ from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
 from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.payments import ChannelRequestRecord, StopReason, StopRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.notes import write_note
@@ -77,7 +79,12 @@ def expiry(payment_id: bytes, now_ms: int) -> StopRecord:
 
 
 def request_or_stop(
-    line: NewsLine, authority: Authority, payment: Payment, channel: ByChannel, latest: News
+    line: NewsLine,
+    authority: Authority,
+    payment: Payment,
+    channel: ByChannel,
+    latest: News,
+    loop: LoopOutRecord | None,
 ) -> ChannelRequestRecord | StopRecord:
     """Return the record of a new request for a payment that has none, or its stop if it cannot have one."""
     moment, record, order = now(), payment.record, channel.order
@@ -91,8 +98,13 @@ def request_or_stop(
         return stop("it has no valid instruction from this client")
     if channel.requests >= _MOST_REQUESTS:
         return stop(f"{_MOST_REQUESTS} requests came too late for the channels' log; check the host")
+    if loop and (loop.claims or loop.failure):
+        return stop("the hash of a loop out is not ordered again once its preimage may be out")
+    terms, only = (terms_of(loop.offer), loop.offer.channel or None) if loop else (None, None)
     last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
-    ordered = write_order(PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height))
+    ordered = write_order(
+        PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only)
+    )
     payee, note = record.outputs[0], record.note
     if payee.name and not offer_of(payee.script):  # members cannot verify a Lightning address
         note = write_note(note, {0: payee.name}, "")
@@ -105,9 +117,9 @@ def request_or_stop(
     if (logged.payment_hash, logged.msat) != (record.reference, order.amount_msat):
         return stop("its records do not match its invoice")
     # Only machines that can read a request can end it.
-    if (paid := subject.spend.channel_payment) and paid.invoice.is_blinded:
+    if (paid := subject.spend.channel_payment) and (paid.invoice.is_blinded or loop):
         if not line.has_release_14:
-            return stop(str(line.too_old("pay along blinded paths")))
+            return stop(str(line.too_old("loop out" if loop else "pay along blinded paths")))
         if latest.refuses_blinded is not None:
             return stop(trouble_of(latest.refuses_blinded))
     request_id, request = line.connection.client.write_order(

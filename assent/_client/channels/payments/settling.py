@@ -66,9 +66,11 @@ class StillPending(Event, frozen=True):
         return f"waiting for payment {self.payment}: {self.reason}"
 
 
-def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int, timeout_s: float) -> Quote:
+def ask_quote(
+    line: NewsLine, invoice: Invoice, max_fee_msat: int, timeout_s: float, channel_id: bytes = b""
+) -> Quote:
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
-    news = line.ask(AskQuote(invoice.text, max_fee_msat), timeout_s)
+    news = line.ask(AskQuote(invoice.text, max_fee_msat, channel_id or None), timeout_s)
     if (refused := news.refused) is not None:
         if invoice.is_blinded:
             line.require_release_14("pay along blinded paths")

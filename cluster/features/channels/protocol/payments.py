@@ -31,6 +31,8 @@ class AskQuote(Value, frozen=True, tag="quote"):
 
     invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
     max_fee_msat: Msat
+    channel: Annotated[Bytes32 | None, SINCE_14] = None
+    """The only channel to use."""
 
 
 FETCH_MS = 30_000

@@ -242,7 +242,7 @@ class Payer:
         if not self._quotes.has_left(client, now_ms):
             raise Refusal(PayTrouble.BUSY, "this client has asked for too many quotes; try again in a second")
         self._quotes.use(client, HARD_QUOTE, now_ms)
-        quoted = quote(self._wallet, asks)
+        quoted = quote(self._wallet, asks, asks.channel)
         if quoted.parts == 1:
             self._quotes.use(client, 1 - HARD_QUOTE, now_ms)
         return quoted

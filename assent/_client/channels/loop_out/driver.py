@@ -1,0 +1,241 @@
+"""Claims the coins of loop outs, or gives them up. This needs only the chain backend, and neither host nor members.
+
+Any number of processes may drive the same loop out. Each claim is stored before it is broadcast.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from hashlib import sha256
+
+from msgspec.structs import replace
+
+from assent._client.channels.loop_out import rules
+from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
+from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
+from assent._client.channels.loop_out.watching import LockupWatch
+from assent._client.payment_state.by_channel import SENDING, ByChannel
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
+from assent._client.payment_state.reporting import Reporter
+from assent._client.state import SyncedWallet, backend_unreachable
+from chain.source import ChainFault, NoEvidence, NotTaken, Tip
+from cluster.errors import ChainError, ClusterError
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.loop_outs import LoopClaim, LoopOutRecord
+from cluster.protocol.records.payments import StopReason, StopRecord
+from lightning.bolt3.tx import Output
+from taproot import RECEIVE, WalletPath
+from taproot.build import DUST_SATS
+
+__all__ = ["LoopDriver", "claim_fee_sats", "store_awaited", "store_change"]
+
+_AGAIN_S = 60.0
+"""How often the chain is read and a claim is broadcast while nothing changes."""
+
+_VANISHED_BLOCKS = 2_016
+"""For how long after its timeout a lockup that a reorg has removed is still awaited."""
+
+
+def claim_fee_sats(wallet: SyncedWallet) -> int:
+    """Estimate the fee that gets a claim into the next blocks. Raise ChainError if the backend has no estimate."""
+    return math.ceil(CLAIM_VSIZE * max(1, 1.5 * wallet.rate(), wallet.least_rate_kvb() / 1000))
+
+
+def store_change(ledger: Ledger, before: LoopOutRecord, after: LoopOutRecord, *more: Body) -> bool:
+    """Store a changed loop out. Return False, and store nothing, if another process has changed it first."""
+    with ledger.locked():
+        if loop_of(ledger.book, before.payment) != before:
+            return False
+        ledger.append([replace(after, at_ms=ledger.now_ms()), *more])
+        Reporter(ledger).report_channels()
+    return True
+
+
+def store_awaited(ledger: Ledger, loop: LoopOutRecord, text: str) -> None:
+    """Store what a loop out waits for, which is only shown."""
+    if ledger.book.rows("SELECT 1 FROM loop_out WHERE payment = ? AND awaited <> ?", loop.payment, text):
+        with ledger.book.writing() as db:
+            db.execute("UPDATE loop_out SET awaited = ? WHERE payment = ? AND is_open", (text, loop.payment))
+
+
+class LoopDriver:
+    """Drives all open loop outs of a wallet. Call `step` after each sync."""
+
+    def __init__(self, wallet: SyncedWallet, keys: ConnectionKeys) -> None:
+        self._wallet, self._key = wallet, sealing_key(keys)
+        self._drivers: dict[bytes, _Claimer] = {}
+
+    def step(self) -> list[ClusterError]:
+        """Take the steps that are due, and return the errors of those that must be tried again."""
+        errors, known = list[ClusterError](), self._drivers
+        self._drivers = {
+            loop.payment: known.get(loop.payment) or _Claimer(self._wallet, self._key, loop)
+            for loop in open_loops(self._wallet.book)
+        }
+        for claimer in self._drivers.values():
+            try:
+                claimer.advance()
+            except ChainFault as fault:
+                errors.append(backend_unreachable(str(fault)))
+            except ClusterError as error:
+                errors.append(error)
+        return errors
+
+
+class _Claimer:
+    def __init__(self, wallet: SyncedWallet, key: bytes, loop: LoopOutRecord) -> None:
+        self._wallet, self._ledger, self._key, self._loop = wallet, wallet.ledger, key, loop
+        self._offer, self._watch = loop.offer, LockupWatch(loop.offer)
+        self._script = wallet.book.wallet.script(WalletPath(RECEIVE, loop.address_index))
+        self._handled: object = None
+
+    def advance(self) -> None:
+        """Take steps until one changes nothing."""
+        wallet, payment_id = self._wallet, self._loop.payment
+        while (loop := loop_of(wallet.book, payment_id)) and not loop.ended_ms:
+            source, tip, payment = wallet.online(), wallet.tip, self._ledger.index.load(payment_id)
+            if tip is None or payment is None or payment.channel is None:
+                return
+            inputs = loop, payment.channel, payment.stop, wallet.backend_and_tip, time.monotonic() // _AGAIN_S
+            if inputs == self._handled:
+                return
+            self._loop, outputs = loop, self._watch.outputs(source, tip)
+            # A client that was restored from a copy may have claimed without a record of it.
+            if loop.claims or self._is_paid(payment.channel) or self._unrecorded(outputs):
+                self._follow_claim(outputs, tip, payment.channel)
+            else:
+                self._await_lockup(next(iter(outputs), None), tip, payment.channel, payment.stop)
+            self._handled = inputs
+
+    def _is_paid(self, paying: ByChannel) -> bool:
+        return sha256(paying.preimage).digest() == self._offer.payment_hash
+
+    # While the preimage is secret.
+
+    def _await_lockup(
+        self, locked: Locked | None, tip: Tip, paying: ByChannel, stop: StopRecord | None
+    ) -> None:
+        loop, now_ms = self._loop, self._ledger.now_ms()
+        if loop.failure:
+            self._end_after(paying)
+            return
+        fee_sats = self._estimate_sats() if locked else 0
+        code, text = rules.obstacle(self._offer, locked, tip, now_ms // 1000, fee_sats) or (
+            "",
+            "",
+        )
+        is_late = self._offer.timeout - tip.height < SAFE_BLOCKS
+        if stop is not None or paying.is_unproven:
+            was_held = stop is not None and stop.reason is StopReason.REJECTED and paying.progress == SENDING
+            is_its_fault = was_held and (is_late or code == "loop-lockup-short")
+            self._store(replace(loop, failure=code if is_its_fault else "loop-payment-failed"))
+        elif is_late:
+            # This only keeps the host from sending again. An HTLC that is out stays until the provider fails it.
+            stop = StopRecord(now_ms, loop.payment, b"", StopReason.WITHDRAW, "")
+            self._store(
+                replace(loop, failure=code if paying.progress == SENDING or locked else "loop-not-sent"), stop
+            )
+        elif locked and not code and paying.can_succeed:
+            self._claim(locked, tip)
+        else:
+            store_awaited(self._ledger, loop, text if locked or paying.progress == SENDING else "")
+
+    def _end_after(self, paying: ByChannel) -> None:
+        if not paying.can_succeed or paying.preimage or paying.is_unproven:
+            self._store(replace(self._loop, ended_ms=self._ledger.now_ms()))
+
+    # Once it may be out.
+
+    def _follow_claim(self, outputs: Sequence[Locked], tip: Tip, paying: ByChannel) -> None:
+        loop, best, now_ms = self._loop, next(iter(outputs), None), self._ledger.now_ms()
+        # A stored claim may never have been broadcast, so only the provider's receipt makes a smaller coin worth it.
+        least_sats = 2 * DUST_SATS if self._is_paid(paying) else self._offer.lockup_sats
+        mined, depth = self._mined(tip)
+        if found := self._unrecorded(outputs):
+            self._add_claim(*found, tip)
+        elif mined and depth >= DEPTH:
+            if loop.returned != mined:
+                lockup = next((it.proof for it in outputs if it.coin == mined.coin), loop.lockup)
+                self._store(replace(loop, returned=mined, returned_ms=now_ms, lockup=lockup, failure=""))
+            elif is_proof_overdue(loop, now_ms):
+                self._store(replace(loop, ended_ms=now_ms))
+        elif loop.returned:
+            self._store(replace(loop, returned=None, returned_ms=0))
+        elif mined:
+            store_awaited(self._ledger, loop, f"the claim has {depth} of {DEPTH} confirmations")
+        elif best and not best.spender and best.sats >= least_sats:
+            self._claim(best, tip)
+        elif not self._is_gone(best, tip):
+            store_awaited(self._ledger, loop, "the chain no longer shows the provider's coins unspent")
+        elif loop.failure:
+            self._end_after(paying)
+        else:
+            self._store(replace(loop, failure="loop-claim-lost"))
+
+    def _mined(self, tip: Tip) -> tuple[LoopClaim | None, int]:
+        """Return the largest mined claim with its depth. That of a smaller coin counts only after the timeout."""
+        query = "SELECT height FROM tx WHERE txid = ? AND height IS NOT NULL"
+        for claim in sorted(self._loop.claims, key=lambda claim: -claim.sats):
+            if (
+                claim.sats + claim.fee_sats >= self._offer.lockup_sats
+                or tip.height > self._offer.timeout + DEPTH
+            ):
+                for (height,) in self._wallet.book.rows(query, claim.txid):
+                    return claim, tip.height - height + 1
+        return None, 0
+
+    def _unrecorded(self, outputs: Sequence[Locked]) -> tuple[Locked, int] | None:
+        """Return an output that a claim without a record spends, and that claim's fee. A refund has a lock time."""
+        known = {claim.txid for claim in self._loop.claims}
+        for locked in outputs:
+            if (tx := locked.spender) and tx.txid not in known:
+                paid_sats = tx.pays[0][1]
+                if tx.txid == rules.claim_tx(locked.coin, paid_sats, self._script).txid():
+                    return locked, locked.sats - paid_sats
+        return None
+
+    def _is_gone(self, best: Locked | None, tip: Tip) -> bool:
+        if best and best.spender and best.sats >= self._offer.lockup_sats:
+            is_ours = any(claim.txid == best.spender.txid for claim in self._loop.claims)
+            return not is_ours and tip.height - best.spent_height + 1 >= DEPTH
+        return tip.height > self._offer.timeout + _VANISHED_BLOCKS
+
+    def _claim(self, locked: Locked, tip: Tip) -> None:
+        loop, lockup = self._loop, self._watch.lockup
+        last = next((claim for claim in reversed(loop.claims) if claim.coin == locked.coin), None)
+        fee_sats = rules.next_fee_sats(self._offer, locked, last, tip.height, self._estimate_sats())
+        if (last is None or fee_sats != last.fee_sats) and not self._add_claim(locked, fee_sats, tip):
+            return
+        claim = rules.claim_tx(locked.coin, locked.sats - fee_sats, self._script)
+        claim = replace(claim, spent=(Output(locked.sats, lockup.script),))
+        awaited = f"the claim must be mined by block {self._offer.timeout:_}"
+        try:
+            with suppress(NoEvidence):
+                self._wallet.online().offer(LoopSecrets.of(loop, self._key).signed(claim, lockup.claim))
+        except NotTaken:  # its text may quote the witness
+            awaited += ", and the chain backend refuses it; choose another with `assent chain use`"
+            raise ChainError(
+                f"loop out {loop.payment.hex()[:12]}: {awaited}", code="transaction-rejected"
+            ) from None
+        finally:
+            store_awaited(self._ledger, loop, awaited)
+
+    def _add_claim(self, locked: Locked, fee_sats: int, tip: Tip) -> bool:
+        loop, paid_sats = self._loop, locked.sats - fee_sats
+        txid = rules.claim_tx(locked.coin, paid_sats, self._script).txid()
+        claim = LoopClaim(txid, locked.coin, paid_sats, fee_sats, tip.height)
+        after = replace(loop, claims=(*loop.claims, claim), lockup=locked.proof or loop.lockup, failure="")
+        return self._store(LoopSecrets.of(loop, self._key).sealed_in(after, self._key))
+
+    def _estimate_sats(self) -> int:
+        with suppress(ChainError, ChainFault):
+            return claim_fee_sats(self._wallet)
+        return self._offer.claim_fee_sats
+
+    def _store(self, after: LoopOutRecord, *more: Body) -> bool:
+        return store_change(self._ledger, self._loop, after, *more)
