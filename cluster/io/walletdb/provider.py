@@ -250,6 +250,11 @@ def _bounded(text: str) -> str:
     return one_line(text[:MAX_TEXT])[:MAX_TEXT]
 
 
+def check_provider(url: str) -> None:
+    """Raise UsageError unless this can be a provider's address. Nothing is sent."""
+    _connection(url, Connector(), PATIENCE_S).close()
+
+
 def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnection:
     from cluster.io.state_store.http_connection import HttpConnection
 
