@@ -22,7 +22,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
 from assent._client.payment_state.reporting import Reporter
 from assent._client.state import SyncedWallet, backend_unreachable
-from chain.source import ChainFault, NoEvidence, NotTaken, Tip
+from chain.source import ChainFault, NoEvidence, Tip
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.log import Body
@@ -217,8 +217,8 @@ class _Claimer:
         try:
             with suppress(NoEvidence):
                 self._wallet.online().offer(LoopSecrets.of(loop, self._key).signed(claim, lockup.claim))
-        except NotTaken:  # its text may quote the witness
-            awaited += ", and the chain backend refuses it; choose another with `assent chain use`"
+        except ChainFault:  # its text may quote the witness
+            awaited += ", and the chain backend does not take it; choose another with `assent chain use`"
             raise ChainError(
                 f"loop out {loop.payment.hex()[:12]}: {awaited}", code="transaction-rejected"
             ) from None

@@ -134,8 +134,8 @@ def failure_of(loop: LoopOutRecord, payment: Payment) -> ClusterError | None:
         ChainError("the provider's coins could not be claimed safely in time", code="loop-lockup-late"),
         ChainError("the provider took its coins back before the claim was mined", code="loop-claim-lost"),
     )
-    if error := next((error for error in errors if error.code == loop.failure), None):
-        return error
+    if known := next((error for error in errors if error.code == loop.failure), None):
+        return known
     if payment.stop is not None:
         error = channel_failure(payment)
         error.args = (explain_stop(payment.stop),)  # its HTLC may still be out
