@@ -10,6 +10,7 @@ from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.protocol.channel_facts import Forwarding, Invoiced
 from cluster.features.channels.protocol.payments import NewInvoice
+from cluster.features.channels.protocol.route_terms import own_alias, own_hop
 from lightning.invoices import Hint
 from lightning.log.state import Channel
 from lightning.values import Value
@@ -99,6 +100,22 @@ class Hints:
         """Return the short id by which invoices name a channel, or empty bytes."""
         heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
         return b"" if heard is None else self._by_alias(channel_id, heard.hint).scid.to_bytes(8)
+
+    def own_hop(self, channel_id: bytes) -> Hint | None:
+        """Return the short id, fee and delta that we name for a channel, or None unless w members list it."""
+        wallet = self._wallet
+        terms = [it.forward_terms for it in wallet.members.reports().values() if it.forward_terms]
+        return own_hop(wallet.context.node_id, channel_id, terms, wallet.group.w)
+
+    def channel_named(self, scid: int) -> bytes | None:
+        """Return the channel that an onion names: by our alias, or by its place in the chain as its peer gave it."""
+        ids, heard = (
+            [each.id for each in self._wallet.records.state.channels],
+            self._shelf.open | self._unstored,
+        )
+        named = [key for key in ids if own_alias(key) == scid]
+        named = named or [key for key in ids if key in heard and heard[key].hint.scid == scid]
+        return named[0] if len(named) == 1 else None
 
     def funding_height(self, channel_id: bytes) -> int:
         """Return the height in the short id by which the peer knows a channel, or 0."""
