@@ -32,15 +32,21 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
     An approval satisfies only a tier's `ask`. All other rules still apply to an approved spend.
     """
-    if isinstance(facts.spend, Spend) and facts.spend.channel_payment and facts.spend.channel_payment.loop:
-        from policy.judging.loops import lent_terms
-
-        facts = replace(facts, is_loan=lent_terms(profile, facts.spend) is not None)
+    if (is_loan := _is_loan(profile, facts.spend)) is not facts.is_loan:
+        facts = replace(facts, is_loan=is_loan)
     if _pays_offer(facts.spend):
         from policy.judging.offers import with_signer  # imported late: most wallets have no channels
 
         return with_signer(profile, facts, _judged)
     return with_refund(with_rescue(profile, facts, _judged), profile, facts, _judged)
+
+
+def _is_loan(profile: Profile, spend: object) -> bool:
+    if not isinstance(spend, Spend) or spend.channel_payment is None:
+        return False
+    from policy.judging.loops import lent_terms  # imported late: most wallets have no channels
+
+    return lent_terms(profile, spend) is not None
 
 
 def _pays_offer(spend: object) -> bool:

@@ -72,7 +72,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
 def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     """Run the rules that apply to every spend, and return their findings."""
     reasons: list[Reason] = []
-    for tag, check in _checks_for(facts):
+    for tag, check in _checks_for(facts.spend, is_loan=facts.is_loan):
         before = len(reasons)
         try:
             for finding in check(profile, facts):
@@ -84,11 +84,11 @@ def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     return reasons
 
 
-def _checks_for(facts: Facts) -> tuple[tuple[str, Check], ...]:
-    if isinstance(facts.spend, Spend) and facts.spend.channel_payment is not None:
+def _checks_for(spend: object, *, is_loan: bool) -> tuple[tuple[str, Check], ...]:
+    if isinstance(spend, Spend) and spend.channel_payment is not None:
         from policy.judging.payments import BUDGETS, CHECKS  # imported late: most wallets have no channels
 
-        return tuple(row for row in CHECKS if row[0] not in BUDGETS) if facts.is_loan else CHECKS
+        return tuple(row for row in CHECKS if row[0] not in BUDGETS) if is_loan else CHECKS
     return _CHECKS
 
 

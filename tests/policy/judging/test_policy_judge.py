@@ -411,6 +411,10 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(profile(text), known).outcome is Outcome.APPROVE
         assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
+    if name in {"debts", "is_loan"}:  # no other spend passes for a loop out; see test_member_loans.py
+        for value in (Broken(), True):
+            assert judge(USES_ALL, replace(ALL_KNOWN, **{name: value})) == judge(USES_ALL, ALL_KNOWN)
+        return
     if name == "calendar_ms":  # only conditions on the date and time use it
         hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))
         assert judge(hours, ALL_KNOWN).outcome is Outcome.APPROVE

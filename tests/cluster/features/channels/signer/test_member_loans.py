@@ -66,7 +66,7 @@ def test_a_failure_frees_debt_and_cost_and_leaves_no_record_to_replay(world):
     world.compact()
     assert world.debts() == LoopDebts(0, False, OPEN, 30_000)
     assert not any(
-        isinstance(read(it), ChannelVerdictRecord) for _, it in world.nodes.chain("node0").standing()
+        isinstance(read(it), ChannelVerdictRecord) for it, _ in world.nodes.chain("node0").standing()
     )
 
 
@@ -105,6 +105,8 @@ def test_an_extension_lends_only_what_its_base_does(world, base, codes):
     )
     own, below = (node.judge.profiles.read_whole(Texts(text)) for text in (lending(), base))
     assert judge(dataclasses.replace(own, base=below), facts).codes == codes
+    for broken in (None, object()):
+        assert judge(own, replace(facts, debts=broken)).outcome is Outcome.REFUSE
 
 
 def test_a_replay_counts_neither_todays_debts_nor_a_loan_against_a_budget(world):
@@ -114,7 +116,7 @@ def test_a_replay_counts_neither_todays_debts_nor_a_loan_against_a_budget(world)
         subject = node.signing.tickets.whole[order.payment.id].subject
         world.asked(order)
         facts = replace(node.judge.facts(subject, NO_REPLIES, now), chain=None)
-        events.append(Event(at_ms=now.wall_ms, facts=facts, said=said, signed=False))
+        events.append(Event(said.name, now.wall_ms, facts, said, signed=False))
     assert not simulate(node.judge.profiles.profile_for(world.wallet_id), events).surprises
 
 
@@ -170,26 +172,35 @@ def test_no_receipt_is_given_before_a_possible_loan_or_for_a_malformed_proof_or_
     assert member.refusal(proof) == NOT_READY
 
 
-def test_the_owner_forgives_only_the_sum_that_was_shown_and_only_at_that_node(world, tmp_path, monkeypatch):
+def test_the_owner_forgives_only_the_sum_that_was_shown_and_only_at_that_node(world):
     world.pay(order := world.loop())
     assert "loop outs owe 90" in channel_lines(call(world.nodes, "node0", GetStatus()).channels[0])[1]
 
+    def forgive(*asked, as_owner=True):
+        return call(world.nodes, "node0", ForgiveDebts(*asked), as_owner=as_owner)
+
+    assert code_of(lambda: forgive("channels", OPEN, as_owner=False)) == "challenge-expired"
+    assert code_of(lambda: forgive("channels", 10**12)) == "command-not-applicable"
+    assert code_of(lambda: forgive("other", OPEN)) == "unknown-id"
+    forgive("channels", OPEN)
+    world.succeed(order, fee_msat=5_000)
+    world.compact()
+    assert world.debts() == LoopDebts(0, False, OPEN, 30_000 - COST)
+    assert world.tags(world.loop(), [1]) == {LOOP_OPEN}
+
+
+def test_the_command_forgives_once_and_only_when_confirmed(world, tmp_path, monkeypatch):
     def ask(node, request, signer=None):
         return call(world.nodes, "node0", request, as_owner=bool(signer))
 
-    assert code_of(lambda: ask(None, ForgiveDebts("channels", OPEN))) == "challenge-expired"
-    assert code_of(lambda: ask(None, ForgiveDebts("channels", 10**12), "owner")) == "command-not-applicable"
-    assert code_of(lambda: ask(None, ForgiveDebts("other", OPEN), "owner")) == "unknown-id"
+    world.paid()
     for name, double in {"_call": ask, "_call_as_owner": ask, "require_running": lambda node: None}.items():
         monkeypatch.setattr(Node, name, double)
     monkeypatch.setattr(forgiving, "owner_signer", lambda *_: "owner")
     datadir_of(tmp_path, "node")
     words = ["channel", "forgive", "--datadir", str(tmp_path), "--yes"]
     assert [run(each) == 0 for each in (words[:-1], words, words)] == [False, True, False]
-    world.succeed(order, fee_msat=5_000)
-    world.compact()
-    assert world.debts() == LoopDebts(0, False, OPEN, 30_000 - COST)
-    assert world.tags(world.loop(), [1]) == {LOOP_OPEN}
+    assert not world.debts().owed_sats
 
 
 def test_the_audit_leaves_loans_out_of_budgets_and_finds_a_false_one(world, monkeypatch):
