@@ -50,9 +50,10 @@ def check_books(text, balance, history, coins_sats, channels_msat, tally):
     )
     listed = [entry for entry in history["history"] if not entry["reverted"]]
     assert 1000 * sum(entry["sats"] for entry in listed if not entry["channel_kind"]) == tally["deposit"]
-    assert sum(entry["overpaid_msat"] for entry in history.get("lightning", ())) == tally["overpaid"]
+    gift_msat = sum(1000 * int(row["sats"]) for row in rows_of(text) if row["kind"] == "overpaid")
+    assert sum(it["overpaid_msat"] for it in history.get("lightning", ())) + gift_msat == tally["overpaid"]
     page = History(None, {"": _Loaded(entries_of(text), 0, float("inf"))}).page("", 0, "", "", Period(), 0)
-    assert (1000 * page["received_sats"], page["sent_sats"]) == (tally["deposit"], 0)
+    assert (1000 * page["received_sats"], page["sent_sats"]) == (tally["deposit"] + gift_msat, 0)
 
 
 class _Backend(PaperChain):
