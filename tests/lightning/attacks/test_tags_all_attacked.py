@@ -9,6 +9,7 @@ from policy.judging import channel_tags, payments
 from tests.lightning.attacks import (
     test_tags_of_claims,
     test_tags_of_forward_entries,
+    test_tags_of_forward_verdicts,
     test_tags_of_loops,
     test_tags_of_offers,
     test_tags_of_payments,
@@ -18,6 +19,7 @@ from tests.lightning.attacks import (
 )
 
 FILES = (
+    test_tags_of_forward_verdicts,
     test_tags_of_loops,
     test_tags_of_claims,
     test_tags_of_forward_entries,

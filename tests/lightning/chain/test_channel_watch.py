@@ -113,6 +113,7 @@ def test_a_forced_close_is_broadcast_paid_for_and_swept(core, backend, tmp_path,
         btcd.give(node.wallet.public.address(WalletPath(0, 0)), 50_000)
         node.mine(1)
         node.until(lambda: node.sight().coins and world.report().views[0].funding_height)
+        assert node.sight().checks_witnesses != isinstance(backend, ElectrumBackend)
         world.publish(world.parties.commitment(world.channel, is_ours=True))
         # As if blocks had passed the commitment over, which btcd's miner never does.
         monkeypatch.setattr("lightning.claim_fees.PATIENCE_BLOCKS", 0)

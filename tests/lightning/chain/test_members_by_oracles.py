@@ -36,6 +36,7 @@ def whole_blocks(world):
 def test_it_is_needed_for_an_opening_a_payment_in_and_justice_without_the_host(world):
     world.open()  # all three members of a 2-of-3 must agree
     assert whole_blocks(world) == {trace(world).funding.height}
+    assert world.sight().checks_witnesses
     assert world.pay_invoice(world.peer_invoice(20_000_000)[0]).preimage
     assert world.pay_invoice(world.peer_invoice(30_000_000)[0]).preimage
     revoked, invoice = world.peer.commitment_tx(), world.invoice(5_000_000)

@@ -14,6 +14,9 @@ from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
 from taproot import OutPoint
 from taproot.spend import LoopTerms
 
+_SPARE_BLOCKS = 144
+"""What a member adds to the expiry that it stores, so that verdicts on forwards need about one record a day."""
+
 
 class Approved(Value, frozen=True, tag="approved"):
     """This member's verdict on a proposal, at `at_ms` on the policy clock. `client` asked for it, if we fund."""
@@ -55,8 +58,10 @@ class SpendEnded(Value, frozen=True, tag="ended"):
     height: U32
 
 
-class ForwardsBegun(Value, frozen=True, tag="forwards"):
-    """This member's first verdict on a forward. From then on, it may have approved any forward of the log."""
+class ForwardsJudged(Value, frozen=True, tag="forwards"):
+    """This member may have approved any forward whose incoming HTLC expires by block `last_expiry`."""
+
+    last_expiry: U32
 
 
 class Loan(Value, frozen=True, tag="loan"):
@@ -82,7 +87,7 @@ class Forgiven(Value, frozen=True, tag="forgiven"):
     gap: bytes
 
 
-_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsBegun | Loan | Forgiven
+_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | Forgiven
 
 
 class Decision(Value, frozen=True):
@@ -102,7 +107,7 @@ class Decisions:
         self.ended: dict[bytes, SpendEnded] = {}
         self.loans: dict[bytes, Loan] = {}
         self.forgiven_gap = b""
-        self.has_forwarded = False
+        self._last_expiry = 0
 
     def store(self, made: _Made, turn: Turn) -> None:
         """Store a decision. It takes effect when the record is applied."""
@@ -128,12 +133,14 @@ class Decisions:
                     del self.loans[made.id]
             case Forgiven():
                 self.forgiven_gap = made.gap
-            case ForwardsBegun():
-                self.has_forwarded = True
+            case ForwardsJudged():
+                self._last_expiry = made.last_expiry
 
     def needs(self, entry: Body) -> bool:
         """Return False for a verdict that never entered the log and no longer can, and for a replaced loan."""
         made = decode(entry.payload, Decision).made if isinstance(entry, ChannelVerdictRecord) else None
+        if isinstance(made, ForwardsJudged):
+            return made.last_expiry == self._last_expiry
         if isinstance(made, Loan):
             return self.loans.get(made.id) == made
         return (
@@ -179,12 +186,17 @@ class Decisions:
             returning.last_in_doubt(membership.group, membership.state, membership.index, channel) is not None
         )
 
+    def note_approved(self, forward: Forward, turn: Turn) -> None:
+        """Store enough for `may_have_approved`, before a verdict on a forward is sent."""
+        if forward.incoming.expiry > self._last_expiry:
+            self.store(ForwardsJudged(forward.incoming.expiry + _SPARE_BLOCKS), turn)
+
     def may_have_approved(self, forward: Forward) -> bool:
         """Return False if no verdict of this member on a forward can exist, not even one that it has forgotten."""
         membership = self._membership
         last = returning.last_return(membership.group, membership.state, membership.index)
         is_older = last is not None and forward.height <= last.height
-        return self.has_forwarded or is_older or membership.continuity.is_lost
+        return forward.incoming.expiry <= self._last_expiry or is_older or membership.continuity.is_lost
 
     def has_paid(self, script: bytes) -> bool:
         """Return True if a signed spend pays this script."""

@@ -8,7 +8,6 @@ from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.forwards import AskForward, ForwardTerms, check_expiries, exposure_of
 from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, Judged
 from cluster.features.channels.signer.claiming import Claiming
-from cluster.features.channels.signer.decisions import ForwardsBegun
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.revocations import check_current
@@ -74,15 +73,14 @@ class Forwards:
             self._check_channel(active_channel(state, key), sight)
         if shortage := self._gate.shortage_for_forwards():
             raise Refusal(tags.ROUTING_IN_TIME, shortage)
-        if not self._decisions.has_forwarded:
-            self._decisions.store(ForwardsBegun(), turn)
+        self._decisions.note_approved(forward, turn)
         return Judged(sign_verdict(membership.group, forward, membership.index, membership.sign))
 
     def _check_wallet(self) -> None:
         membership, group = self._membership, self._membership.group
         for tag, text in stop_violations(self._profile, self._judge.frozen(membership.wallet_id)):
             raise Refusal(tag, text)
-        # The step `members` waits for every forward, so new ones could keep the old members in place.
+        # The step `members` waits for forwards, so new ones could keep the old members in place.
         if group.sharings and group.sharings[-1].epoch != group.epoch:
             raise Refusal(
                 tags.NO_ROUTING, "the wallet's members are being changed; wait until that has ended"

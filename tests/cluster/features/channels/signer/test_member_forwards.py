@@ -21,9 +21,11 @@ from cluster.features.channels.signer.member import NOT_THE_HOST
 from cluster.signer.node.owner_commands import Suspend
 from lightning.log.state import MAX_FORWARDS
 from lightning.log.steps import StartForward, Unforward
+from lightning.revocation import STATE_OLD
 from lightning.sightings import Sight
 from lightning.values import decode
 from policy.judging import channel_tags as tags
+from tests.cluster.features.channels.signer.test_member_revocations import outdate
 
 pytestmark = pytest.mark.slow
 ENOUGH_SATS = 2 * CHANNEL_SATS + FORWARD_SATS
@@ -112,6 +114,14 @@ def test_a_member_in_trouble_approves_nothing_and_reports_its_terms():
         assert world.tag(forward, member.index) == tags.NO_ROUTING
     world.set_policy(OFF)
     assert first.report().forward_terms is None
+
+
+def test_a_member_whose_state_of_either_channel_is_proved_old_approves_nothing():
+    world = Forwarders()
+    forward = world.start()
+    outdate(world.up(), world.members[0])
+    outdate(world.down(), world.members[1])
+    assert [world.tag(forward, index) for index in world.everyone] == [STATE_OLD, STATE_OLD, None]
 
 
 def test_a_restored_member_keeps_the_coins_for_a_verdict_that_it_may_have_forgotten():

@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from worlds.channel_members import HOST, OTHER, Nodes, World
 
 from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.forwards import AskForward
+from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
 from cluster.features.channels.protocol.signing_orders import Place
@@ -62,6 +64,8 @@ def every_order(world):
         payment_orders.AskPayment(world.close_request(force=False)),
         payment_orders.AskLapsed(world.close_request(force=False)),
         payment_orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
+        AskForward(bytes(32)),
+        ShowReturn(bytes(32), b"\x02" * 90, b"\x02" * 90),
         hosts.KeepNotes(bytes(129)),
         hosts.KeepAliases(),
         hosts.AskIdentity(),
@@ -77,7 +81,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 12 + [True] * 22
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 12 + [True] * 24
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
