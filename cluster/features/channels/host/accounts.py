@@ -136,6 +136,7 @@ class Accounts:
             lacks_coins=lacks_coins,
             forwarding=self._hints.forwarding(listed.channel),
             scid=self._hints.scid(listed.channel),
+            uses_hint=self._hints.is_given(listed.channel),
             invoiced=self._hints.invoiced(listed.channel),
             locks_a_day=self._paces.locks_a_day(workers.hosted.logged, self._wallet.members.tip()),
             stuck_s=stuck_s,

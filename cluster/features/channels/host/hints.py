@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain, zip_longest
 
 from msgspec.structs import replace
 
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.channel_facts import Forwarding, Invoiced
-from cluster.features.channels.protocol.payments import NewInvoice
+from cluster.features.channels.protocol.payments import NewInvoice, Paths
 from cluster.features.channels.protocol.route_terms import own_alias, own_hop
 from lightning.invoices import Hint
+from lightning.log.capacity import SMALL_HTLC_SATS
 from lightning.log.state import Channel
-from lightning.values import Value
+from lightning.values import Refusal, Value
 from lightning.wire import messages as wire
 
 MAX_HINTS = 6
@@ -39,8 +42,12 @@ class _Needed(Value, frozen=True):
     invoiced: Invoiced = ()
 
 
+class _Given(Value, frozen=True):
+    paths: Paths
+
+
 class Hints:
-    """The peer's newest `channel_update` for each channel, by the channel's id."""
+    """The peer's newest `channel_update` for each channel, and any route hint that a client has given for it."""
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
@@ -48,6 +55,7 @@ class Hints:
         wallet.peer_at = self._peer_at
         self._unstored: dict[bytes, _Heard] = {}
         self._needed = wallet.shelves.add("invoiced", _Needed)
+        self._given = wallet.shelves.add("given-hints", _Given)
         self.choose: Callable[[int], dict[bytes, int]] = lambda msat: {}
         """Returns the channels that an invoice for this amount names, the best first, with what each can receive."""
 
@@ -72,10 +80,32 @@ class Hints:
             self._unstored[channel_id] = _Heard(hint, update.timestamp, forwarding)
             self._store()
 
+    def use(self, channel_id: bytes, paths: Paths) -> None:
+        """Store the paths by which invoices name a channel. Raise Refusal unless they end with its peer's hop."""
+        if (channel := self._wallet.records.state.channel(channel_id)) is None:
+            raise Refusal(Trouble.UNKNOWN, f"the wallet has no open channel {channel_id.hex()[:12]}")
+        if any(path[-1].source != channel.proposal.peer for path in paths):
+            reason = f"it is not from the channel's peer, {channel.proposal.peer.hex()}"
+            raise Refusal(Trouble.BAD_REQUEST, f"{reason}; name the channel with the node that printed it")
+        if any(not 0 <= hop.scid < 2**64 for path in paths for hop in path):
+            raise Refusal(Trouble.BAD_REQUEST, "a short channel id must fit into 8 bytes")
+        if paths and self._given.open.get(channel_id) != _Given(paths):
+            self._given.put(_Given(paths), channel_id, is_open=True)
+        elif not paths and self.is_given(channel_id):
+            self._given.drop(channel_id)
+
+    def is_given(self, channel_id: bytes) -> bool:
+        """Return True if invoices name a channel by a client's route hint."""
+        return channel_id in self._given.open
+
     def paths(self, channels: Iterable[bytes]) -> tuple[tuple[Hint, ...], ...]:
-        """Return the hints for channels from `choose`."""
-        heard = self._shelf.open | self._unstored
-        return tuple((self._by_alias(key, heard[key].hint),) for key in channels)
+        """Return the hints for channels from `choose`. Each channel has one path before any has two."""
+        heard, given = self._shelf.open | self._unstored, self._given.open
+        each = (
+            given[key].paths if key in given else [(self._by_alias(key, heard[key].hint),)]
+            for key in channels
+        )
+        return tuple(filter(None, chain.from_iterable(zip_longest(*each))))[:MAX_HINTS]
 
     def note_invoice(self, named: Mapping[bytes, int], new: NewInvoice, client: bytes) -> None:
         """Store the expiry of an invoice with each of its channels without which it could not be paid."""
@@ -94,12 +124,13 @@ class Hints:
     def forwarding(self, channel_id: bytes) -> Forwarding | None:
         """Return the amounts that the peer forwards into a channel, or None if it has not said."""
         heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
+        if heard is None and self.is_given(channel_id):
+            return Forwarding(1000 * SMALL_HTLC_SATS)
         return None if heard is None else heard.forwarding
 
     def scid(self, channel_id: bytes) -> bytes:
         """Return the short id by which invoices name a channel, or empty bytes."""
-        heard = self._unstored.get(channel_id) or self._shelf.open.get(channel_id)
-        return b"" if heard is None else self._by_alias(channel_id, heard.hint).scid.to_bytes(8)
+        return self.paths([channel_id])[0][-1].scid.to_bytes(8) if self.forwarding(channel_id) else b""
 
     def own_hop(self, channel_id: bytes) -> Hint | None:
         """Return the short id, fee and delta that we name for a channel, or None unless w members list it."""
@@ -127,6 +158,9 @@ class Hints:
         self._store()
         if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
             self._shelf.drop(*closed)
+            self._needed.drop(*closed)
+        if closed := [key for key in self._given.open if self._wallet.records.state.channel(key) is None]:
+            self._given.drop(*closed)
             self._needed.drop(*closed)
 
     def _peer_at(self, scid: int) -> bytes | None:

@@ -13,7 +13,7 @@ from lightning.values import Refusal
 
 def htlc_facts(wallet: WalletParts, state: State) -> list[Seen]:
     """Return the steps for our open HTLCs that the peer has failed, or that are in closed channels."""
-    facts = wallet.members.agreed_facts() if state.payments else ()
+    facts = wallet.members.agreed_facts() if state.payments or state.forwards else ()
     return [Seen(fact, wallet.members.verdicts(fact)) for fact in facts if _is_due(state, fact)]
 
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host import filling
 from cluster.features.channels.host.bookings import Bookings
+from cluster.features.channels.host.earnings import Earnings
 from cluster.features.channels.host.fee_following import FeeFollower
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
@@ -16,12 +17,15 @@ from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.paying.returns import Returns
 from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
+from cluster.features.channels.host.route_hints import hint_news
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
+    AskForwards,
+    AskHint,
     AskInvoices,
     AskNeeds,
     AskPayments,
@@ -30,10 +34,12 @@ from cluster.features.channels.protocol.payments import (
     CancelInvoices,
     ConfirmBooked,
     InvoiceNews,
+    News,
     PayInvoices,
     PaymentAsks,
     RestoreInvoices,
     SignInvoices,
+    UseHint,
 )
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import Message
@@ -57,7 +63,7 @@ class Money:
         self._unstored = Unstored(wallet, self.hints)
         self._receiver = Receiver(wallet, self.invoices, self._unstored)
         self._fees = FeeFollower(wallet)
-        self.settlements = Settlements(wallet)
+        self.settlements, self.earnings = Settlements(wallet), Earnings(wallet)
         self._returns = Returns(wallet)
         self._refill_at_ms = 0
         self._has_run = False
@@ -76,9 +82,8 @@ class Money:
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
         wallet = self._wallet
-        if isinstance(asks, ConfirmBooked):
-            self.bookings.confirm(asks.payments, asks.invoices, message.header.sender)
-            send_news(wallet, message, blank_news(wallet))
+        if isinstance(asks, ConfirmBooked | AskForwards | AskHint | UseHint):
+            send_news(wallet, message, self._answer_at_once(asks, message.header.sender))
             return None
         if isinstance(asks, ShowReturn):
             return self._returns.show(asks, message)
@@ -135,6 +140,18 @@ class Money:
         self.invoices.tell_clients()
         self._send_held()
 
+    def _answer_at_once(self, asks: ConfirmBooked | AskForwards | AskHint | UseHint, client: bytes) -> News:
+        match asks:
+            case AskHint():
+                return hint_news(self._wallet, self.hints, asks)
+            case AskForwards():
+                return replace(blank_news(self._wallet), forwards=self.earnings.page(asks.after))
+            case UseHint():
+                self.hints.use(asks.channel, asks.paths)
+            case ConfirmBooked():
+                self.bookings.confirm(asks.payments, asks.invoices, client)
+        return blank_news(self._wallet)
+
     def _send_receipts(self, after: bytes, message: Message) -> None:
         receipts, client = self.invoices.receipts, message.header.sender
         hashes, cursor = receipts.page(client, after)
@@ -170,7 +187,9 @@ class Money:
         if proof is None:
             self._unstored.void_all()
             self._mark_paid_before()
-        self.settlements.follow(before, proof)
+        last, missed = self.earnings.with_late_preimages(before, proof), self.earnings.missed(before)
+        self.settlements.follow(last, proof, missed)
+        self.earnings.follow(last, proof, missed)
         self.payer.certified(before, proof)
 
     def _mark_paid_before(self) -> None:

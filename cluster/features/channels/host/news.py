@@ -37,9 +37,8 @@ def blinded_obstacle(wallet: WalletParts) -> Refusal | None:
 def send_news(wallet: WalletParts, to: Message | bytes, news: News) -> bool:
     """Answer a message, or send news unasked to the client with this identity. Return False if it is too large."""
     revision = wallet.context.versions.revision(to if isinstance(to, bytes) else to.header.sender)
-    if (
-        news.offer_reply or news.returned or news.unreturned
-    ):  # its client may not have greeted since the host restarted
+    # A client that asks for these reads them, and may not have greeted since the host restarted.
+    if news.offer_reply or news.returned or news.unreturned or news.forwards or news.hint:
         revision = TAIL_REVISION
     turn, body = wallet.context.turn, ChannelPayload(encode_for(news, revision))
     with suppress(ValueError):

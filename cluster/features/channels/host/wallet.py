@@ -45,7 +45,7 @@ from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.payments import AskReceipts, FetchInvoice, PaymentAsks
+from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import (
     BookPiece,
@@ -217,6 +217,7 @@ class HostedWallet:
             ),
             acceptance=self.inviter.account(),
             settlements=self.money.settlements.shown(),
+            forwards=self.money.earnings.account(),
         )
         end = self.money.invoices.receipts.end(message.header.sender)
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses, receipts_end=end)
@@ -225,7 +226,7 @@ class HostedWallet:
         """Carry out a client's request about payments or invoices, and answer it."""
         self.visits.follow()
         try:
-            if not isinstance(asks, AskReceipts):  # a former host alone knows the receipts of its time
+            if not isinstance(asks, AskReceipts | AskForwards):  # a former host alone knows those of its time
                 requests.check_host(self.parts)
             if isinstance(asks, FetchInvoice):
                 self.fetcher.ask(asks.request, message)

@@ -113,7 +113,8 @@ _WORDS = {
 _NO_HINT = Hindrance(
     Limit.NO_HINT,
     "the peer has not sent its forwarding terms, so only the peer itself can pay an invoice through this channel",
-    "make the invoice later, or ask the peer's owner to set the channel's fees again",
+    "make the invoice later, or ask the peer's owner to set the channel's fees again; if the peer runs Assent, "
+    "see `assent channel use-hint`",
 )
 _DISABLED = Hindrance(
     Limit.DISABLED,

@@ -43,6 +43,7 @@ class ChannelFacts(Value, frozen=True):
             not resumed the channel.
         scid: the short id by which invoices name it, in 8 bytes, or none.
         locks_a_day: the recent pace at which it uses its book, or 0.
+        uses_hint: invoices name it by a route hint that a client has given.
     """
 
     is_connected: bool = False
@@ -66,3 +67,4 @@ class ChannelFacts(Value, frozen=True):
     scid: Annotated[bytes, Meta(max_length=8)] = b""
     invoiced: Invoiced = ()
     locks_a_day: U32 = 0
+    uses_hint: bool = False

@@ -7,10 +7,12 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.features.channels.protocol.accounts import ForwardCursor, ForwardEnd
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.types import SignedMessage
+from lightning.invoices import Hint
 from lightning.log.state import InvoiceLock
 from lightning.log.steps import CertifiedEntry, Verdicts
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Msat, Value
@@ -24,6 +26,13 @@ MAX_SCREENED = 48
 
 InvoiceText = Annotated[str, Meta(max_length=7_089)]
 Cursor = Annotated[bytes, Meta(max_length=40)]
+
+MAX_PATHS, MAX_HOPS = 3, 2
+Paths = Annotated[
+    tuple[Annotated[tuple[Hint, ...], Meta(min_length=1, max_length=MAX_HOPS)], ...],
+    Meta(max_length=MAX_PATHS),
+]
+"""A route hint for one channel."""
 
 
 class AskQuote(Value, frozen=True, tag="quote"):
@@ -136,6 +145,26 @@ class ConfirmBooked(Value, frozen=True, tag="booked"):
     invoices: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
 
 
+class AskForwards(Value, frozen=True, tag="ask-forwards"):
+    """Asks a present or former host of revision 9 for the next forwards that have ended."""
+
+    after: ForwardCursor
+
+
+class AskHint(Value, frozen=True, tag="ask-hint"):
+    """Asks a host of revision 9 for the paths through us to a channel's peer, or only that from `upstream`."""
+
+    channel: Bytes32
+    upstream: Bytes32 | None = None
+
+
+class UseHint(Value, frozen=True, tag="use-hint"):
+    """Has a host of revision 9 name a channel in new invoices by these paths or, without any, as its peer says."""
+
+    channel: Bytes32
+    paths: Paths
+
+
 BEING_PAID = "invoice-being-paid"
 """The tag of a cancellation that comes after the HTLCs were accepted, and before their preimage is known."""
 
@@ -152,6 +181,9 @@ PaymentAsks = (
     | CancelInvoices
     | ConfirmBooked
     | ShowReturn
+    | AskForwards
+    | AskHint
+    | UseHint
 )
 
 
@@ -230,6 +262,13 @@ class Quote(Value, frozen=True):
     blocks: U32
 
 
+class ForwardPage(Value, frozen=True):
+    """Forwards of a host's list, with the cursor after them."""
+
+    ended: Annotated[tuple[ForwardEnd, ...], Meta(max_length=MAX_BATCH)]
+    after: ForwardCursor
+
+
 class News(Value, frozen=True):
     """The payload of `Kind.CHANNEL_NEWS`: the answer to a request of this module, or a change sent unasked.
 
@@ -261,6 +300,10 @@ class News(Value, frozen=True):
     """In answer to `ShowReturn`, the members' receipts."""
     unreturned: Annotated[Refused | None, SINCE_14] = None
     """Why the other members gave none."""
+    forwards: Annotated[ForwardPage | None, SINCE_14] = None
+    hint: Annotated[Paths, SINCE_14] = ()
+    forwards_stopped: Annotated[Refused | None, SINCE_14] = None
+    """Beside `hint`, why members would refuse a forward now."""
 
 
 class PaymentRequest(Value, frozen=True):

@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.accepting import OfferRule
+from cluster.features.channels.protocol.accounts import ForwardIds
 from cluster.features.channels.protocol.forwards import ForwardTerms
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
 from cluster.features.channels.protocol.revisions import SINCE_14, older_limit
@@ -92,6 +93,8 @@ class Report(Value, frozen=True):
     book_bits: Annotated[BookBits, SINCE_14] = OLD_MAX_BITS
     offer_rule: Annotated[OfferRule | None, SINCE_14] = None
     forward_terms: Annotated[ForwardTerms | None, SINCE_14] = None
+    missed_forwards: Annotated[ForwardIds, SINCE_14] = ()
+    """The forwards whose incoming HTLC the peer has taken back on chain. Only the books use this."""
     is_low_on_disk: Annotated[bool, SINCE_14] = False
     knows_rules: Annotated[Verdict | None, SINCE_14] = None
     """Its statement that it knows the newest rules, while the log has older ones."""

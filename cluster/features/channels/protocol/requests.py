@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels
-from cluster.features.channels.protocol.accounts import Settlement
+from cluster.features.channels.protocol.accounts import ForwardAccount, Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
@@ -228,5 +228,7 @@ class Status(Value, frozen=True):
     """A host that sends it also takes `AcceptChannels`, `CheckSpace`, `ReserveBook` and a brief `BookPiece`."""
     receipts_end: Annotated[bytes, Meta(max_length=40), SINCE_14] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
+    forwards: Annotated[ForwardAccount | None, SINCE_14] = None
+    """Set if the wallet may forward, or has done so."""
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""

@@ -210,6 +210,7 @@ class Member:
             views=on_chain.views,
             facts=fair_share(facts, 2 * max_channels(membership.state), lambda stated: stated[0].channel),
             claims=on_chain.claims,
+            missed_forwards=on_chain.missed_forwards,
             exiting=tuple(
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),

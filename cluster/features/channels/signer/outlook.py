@@ -40,6 +40,7 @@ class OnChainReport:
     facts: tuple[tuple[Fact, Verdict], ...] = ()
     claims: tuple[Claim, ...] = ()
     warnings: tuple[str, ...] = ()
+    missed_forwards: tuple[bytes, ...] = ()
 
 
 class Outlook:
@@ -146,7 +147,9 @@ class Outlook:
         """Return what to report. A view that is not fresh has no tip and no fee rate."""
         tip, feerate = (self.sight.tip, self.sight.feerate) if is_fresh else (0, 0)
         facts = self._facts if states_facts else ()
-        return OnChainReport(tip, feerate, self._views, facts, self._claims, self._warnings)
+        return OnChainReport(
+            tip, feerate, self._views, facts, self._claims, self._warnings, self._missed_forwards
+        )
 
     def _priced(self, duties: Sequence[Duty]) -> list[Pricing]:
         own = [self._pricing(duty) for duty in duties if not duty.is_remote_anchor]
@@ -180,6 +183,20 @@ class Outlook:
             facts = [fact for fact in facts if may_state(member.state, fact, self.sight, known.preimages)]
         shared = fair_share(facts, 2 * max_channels(member.state), lambda fact: fact.channel)
         return tuple((fact, member.verdict_on(fact)) for fact in shared)
+
+    @cached_property
+    def _missed_forwards(self) -> tuple[bytes, ...]:
+        """The forwards whose incoming HTLC the peer has taken although we know its preimage."""
+        missed: dict[Outpoint, bytes] = {}
+        for forward in (held.forward for held in self._membership.state.forwards):
+            part, htlcs = forward.incoming, self.htlcs(forward.incoming.channel)
+            for point, sats in self.losses(part.channel).items():
+                clue = htlcs.clues.get(point[1]) if htlcs and point[0] == htlcs.txid else None
+                found = clue and (clue.payment_hash, clue.expiry, sats)
+                if found == (forward.payment_hash, part.expiry, part.msat // 1000) and point not in missed:
+                    missed[point] = forward.id
+                    break
+        return tuple(missed.values())
 
     @cached_property
     def _claims(self) -> tuple[Claim, ...]:
