@@ -115,8 +115,8 @@ def test_orders_about_an_unknown_channel_or_wallet_are_refused():
     records = len(member.seat.disk)
     replies = member.send(payload.replace(world.channel.id, b"x" * 32))
     assert (
-        tags(replies).count(None) == 5
-    )  # pieces, `Certified`, `ShowPreimage` and `KeepAliases` name no channel
+        tags(replies).count(None) == 6
+    )  # pieces, `Certified`, `ShowPreimage`, `ShowReturn` and `KeepAliases` name no channel
     assert set(tags(member.send(payload, wallet_id=b"w" * 32))) == {batches.NOT_A_MEMBER}
     assert len(member.seat.disk) == records
 
