@@ -9,10 +9,13 @@ from assent._client.channels.results import (
     Channel,
     ChannelCondition,
     ChannelEnding,
+    ChannelForward,
     ChannelHtlc,
     ChannelMember,
     ChannelPhase,
     ChannelWallet,
+    HintHop,
+    RouteHint,
 )
 from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode
 from assent._client.dry_run import Forecast, Preview
@@ -21,6 +24,7 @@ from assent._client.holdings import Balance, HistoryEntry, Utxo
 from assent._client.payment_state.event_log import (
     EventApproval,
     EventDeposit,
+    EventForward,
     EventInvoice,
     EventLoopOut,
     EventPayment,
@@ -109,6 +113,9 @@ __all__ = [
     "ChannelCondition",
     "ChannelEnding",
     "ChannelHtlc",
+    "ChannelForward",
+    "RouteHint",
+    "HintHop",
     "ChannelFunds",
     "ChannelWarning",
     "ChannelWarningCode",
@@ -124,6 +131,7 @@ __all__ = [
     "EventDeposit",
     "EventInvoice",
     "EventLoopOut",
+    "EventForward",
     "EventApproval",
     "Event",
     "Level",

@@ -19,7 +19,7 @@ from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
-from assent._client.channels.results import Channel, ChannelWallet
+from assent._client.channels.results import Channel, ChannelWallet, RouteHint
 from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
 from assent._client.held_programs import check_not_held
@@ -189,6 +189,27 @@ class Wallet(WalletAccess):
         """Return the Lightning channel with this whole id, or raise UsageError (`unknown-channel`)."""
         check_type(str, channel=channel)
         return channel_overview.channel_with_id(self.channels(), channel)[1]
+
+    def route_hint(self, channel: str, *, upstream: str = "") -> RouteHint:
+        """Return the hint with which a channel's peer can be paid through this wallet, or only through `upstream`.
+
+        Raises Refused unless the policies list the channels under `channels.forward`.
+        """
+        from assent._client.channels.route_hints import route_hint
+
+        check_type(str, channel=channel, upstream=upstream)
+        with self._connected("get a route hint") as (client, _):
+            return route_hint(client, self._wallet, channel, upstream)
+
+    def use_route_hint(self, channel: str, hint: str | None) -> Channel:
+        """Put the `RouteHint.hint` of a channel's peer into all new invoices of this wallet. None takes it out."""
+        from assent._client.channels.route_hints import parse_hint, use_route_hint
+
+        check_type(str, channel=channel)
+        check_type(str, optional=True, hint=hint)
+        paths = parse_hint(hint)
+        with self._connected("use a route hint") as (client, _):
+            return use_route_hint(client, self._wallet, channel, paths)
 
     # Receiving.
 

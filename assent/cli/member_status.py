@@ -57,6 +57,8 @@ def _figures(health: ChannelHealth) -> Iterator[str]:
     for deadline in health.deadlines:
         when = f"in {blocks(deadline.blocks)}" if deadline.blocks > 0 else "reached"
         yield f"{deadline.kind} deadline of channel {deadline.channel[:16]}: {when}"
+    if health.forwards_msat:
+        yield f"open forwards: {len(health.forwards_msat)}, of {sats(sum(health.forwards_msat) // 1000)} together"
     for book in health.books:
         yield f"book of channel {book.channel[:16]}: {book.locks_left:_} locks left"
     if health.books and health.exit_coins_missing_sats == 0:

@@ -33,6 +33,7 @@ __all__ = [
     "ErrorReply",
     "EventList",
     "EventQuery",
+    "HintRequest",
     "InvoiceList",
     "InvoicePaymentRequest",
     "InvoiceQuery",
@@ -204,6 +205,12 @@ class InvoiceList(Struct, frozen=True):
 
     invoices: tuple[OwnInvoice, ...]
     next: str | None
+
+
+class HintRequest(_Strict, frozen=True):
+    """The route hint for a channel, or None to forget it."""
+
+    hint: Annotated[str, Meta(max_length=1_000)] | None
 
 
 class LoopOutRequest(_Strict, frozen=True):

@@ -6,6 +6,13 @@ __all__ = ["CHANNEL_SCHEMAS"]
 
 _TRUSTED = "What the coins in channels still depend on, for people."
 
+_FORWARD = {
+    "id": "Its id. Several forwards can have one payment hash.",
+    "payment_hash": "The hash of the payee's invoice.",
+    "incoming_channel": "The id of the channel through which it came.",
+    "outgoing_channel": "The id of the channel towards the payee.",
+}
+
 CHANNEL_SCHEMAS = {
     "Channel": {
         "": "A Lightning channel.",
@@ -34,6 +41,8 @@ CHANNEL_SCHEMAS = {
         "trouble": "Why it failed, is stuck or does not close, or empty. It may quote the peer.",
         "trouble_code": "A code for that, or empty.",
         "htlcs": "The payments that are open in it, by the certified state.",
+        "forwards": "The open forwards that come or go through it, by the certified state.",
+        "uses_hint": "True if invoices name it by a route hint from its peer's owner.",
         "condition": "Whether it carries payments now.",
         "sendable_msat": "The largest payment that it can send now, routing fees included.",
         "receivable_msat": "The largest payment that it can receive now.",
@@ -46,6 +55,13 @@ CHANNEL_SCHEMAS = {
     },
     "ChannelCondition": {"": "`ready`, or the main reason why a channel carries no payments now."},
     "ChannelEnding": {"": "The kind of transaction that spent a channel's funding coin."},
+    "ChannelForward": {
+        "": "A forward that is open.",
+        **_FORWARD,
+        "msat": "The amount that we pass on.",
+        "fee_msat": "What we earn if it succeeds.",
+        "stage": "That of our HTLC: `waiting` for the members, `added`, `paid` or `gone`.",
+    },
     "ChannelHtlc": {
         "": "A payment, or a part of one, that is open in a channel.",
         "is_outgoing": "True if we pay.",
@@ -115,6 +131,16 @@ CHANNEL_SCHEMAS = {
         "amount_msat": "What it asked for. If it was paid, at least this much has arrived.",
         "preimage": "The payer's receipt, or empty if it was cancelled.",
         "route": "The public route that made it, such as `l402:/paid`, or null.",
+    },
+    "EventForward": {
+        "": "A forward that has moved money, by the host's account.",
+        **_FORWARD,
+        "received_msat": "What came in, or 0 if it is lost.",
+        "sent_msat": "What went out.",
+    },
+    "HintRequest": {
+        "": "The route hint for a channel.",
+        "hint": "The word that `assent channel hint` prints at the peer, or null to forget the hint.",
     },
     "EventLoopOut": {
         "": "A loop out that has ended.",

@@ -57,6 +57,7 @@ from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import Origin, Role
 from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.wallets.channel_wallet import TRUSTED
 
 if TYPE_CHECKING:
     from assent._client.channels.offer_replies import OfferDesk
@@ -337,6 +338,18 @@ class Handlers:
         """Return one channel."""
         wallet, channel = channel_with_id(await self._channels.wallets(call.token), call.channel)
         return Reply(bodies.ChannelReply(wallet.wallet, channel, wallet.trusted))
+
+    async def use_route_hint(self, call: Call[bodies.HintRequest]) -> Reply:
+        """Store or forget the route hint of a channel."""
+        from assent._client.channels.route_hints import parse_hint, use_route_hint  # it loads channel code
+
+        paths = parse_hint(call.given.hint)
+        channel = await self._host.run(
+            call.wallet,
+            call.token,
+            lambda w: use_route_hint(self._session(w), w.known.wallet, call.channel, paths),
+        )
+        return Reply(bodies.ChannelReply(call.wallet, channel, TRUSTED))
 
     async def create_invoice(self, call: Call[bodies.InvoiceRequest]) -> Reply:
         """Return the invoice of a key."""

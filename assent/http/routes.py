@@ -212,6 +212,19 @@ ROUTES = (
         errors=(422,),
     ),
     Route(
+        "use_route_hint",
+        "POST",
+        _WALLET + "/channels/{channel}/hint",
+        Scope.PAY,
+        "Put a route hint into new invoices",
+        "Stores what `assent channel hint` prints at the channel's peer. It applies to the invoices of all tokens, "
+        "and decides which nodes their payers use, so a token that only receives cannot set it.",
+        bodies.ChannelReply,
+        {200: "The channel."},
+        errors=(422,),
+        body=bodies.HintRequest,
+    ),
+    Route(
         "pay_invoice",
         "POST",
         _WALLET + "/invoice-payments",

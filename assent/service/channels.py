@@ -12,6 +12,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from assent._client.channels.capacity import CapacityWatch
+from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
@@ -72,6 +73,7 @@ class ChannelWorker:
             CapacityWatch(wallet, line, self._check),
         )
         self._prover = Prover(wallet.ledger, line)
+        self._forwards = ForwardWatch(wallet.ledger, line)
         self._history = HistoryUpkeep(wallet.ledger, line)
         self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
         self._receipt_watch: ReceiptWatch | None = None
@@ -100,6 +102,7 @@ class ChannelWorker:
             self._prover.step()
         if self._receipt_watch or any(item.metadata for news in arrived for item in news.invoices):
             has_changed |= self._receipts().step(arrived)
+        has_changed |= self._forwards.step()
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
@@ -141,6 +144,8 @@ class ChannelWorker:
         wallet = self._line.wallet
         if status is not None and (status.receipts_end or self._line.former_hosts()):
             self._receipts().ask(status.receipts_end)
+        if status is not None:
+            self._forwards.ask(status)
         if status is None:
             self._health, self._check_at = without_host(wallet, self._health), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:

@@ -55,7 +55,13 @@ _KEEP_S = 600.0
 """How long the entries are reused although the overview is unchanged, since an old label may have changed."""
 
 _TRANSFERS = frozenset({RowKind.CHANNEL_OPEN, RowKind.CHANNEL_CLOSE, RowKind.LOOP_OUT})
-_NOT_PAYMENTS = _TRANSFERS | {RowKind.RECEIVED, RowKind.OVERPAID, RowKind.LOOP_OUT_FEE}
+_NOT_PAYMENTS = _TRANSFERS | {
+    RowKind.RECEIVED,
+    RowKind.OVERPAID,
+    RowKind.LOOP_OUT_FEE,
+    RowKind.FORWARD_FEE,
+    RowKind.FORWARD_LOSS,
+}
 
 _APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
 _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")

@@ -114,6 +114,7 @@ class ChannelHealth(Struct, frozen=True):
     findings: tuple[ChannelFinding, ...] = ()
     abilities: tuple[ChannelFigures, ...] = ()
     recent: tuple[ChannelFinding, ...] = ()
+    forwards_msat: tuple[int, ...] = ()  # of each open forward
 
 
 class LoopDebts(Struct, frozen=True):

@@ -6,13 +6,16 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec import msgpack
+from msgspec.structs import replace
 
 from assent._client.books.channels import Position, Positions
 from assent._client.books.loop_outs import claim_transfers
-from assent._client.books.rows import Row, RowKind
+from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.payment_state.channel_history import LightningEntry
+from assent._client.payment_state.forwards import all_forwards, pending_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Status
+from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.channel_accounts import AccountStage
 from cluster.protocol.records.payments import AttemptRecord, InvoicePaidRecord, PaymentKind, PaymentRecord
 
@@ -25,6 +28,9 @@ TITLES: dict[str, str] = {
     RowKind.CHANNEL_GAIN: "gained in closing a channel",
     RowKind.LOOP_OUT: "moved out of a channel by a loop out",
     RowKind.LOOP_OUT_FEE: "cost of a loop out",
+    RowKind.FORWARD_FEE: "earned by forwarding",
+    RowKind.FORWARD_LOSS: "lost in forwarding",
+    RowKind.FORWARD_PENDING: "forwards that are not booked yet",
     RowKind.PUSH: "given at a channel's opening",
     RowKind.UNEXPLAINED: "payments or closes of which this client has no record",
 }
@@ -65,9 +71,9 @@ class ChannelRows:
             self.transfers[claim.txid] = Transfer(RowKind.LOOP_OUT, channel, sats, fee_sats, loop.payment)
 
     def changes(self) -> list[Row]:
-        """Return the pushes and the results of closes, oldest first."""
+        """Return the pushes and the results of forwards and closes, oldest first."""
         rows = (row for position in self._positions.channels for row in _changes(position))
-        return sorted(rows, key=lambda row: row.time_s or 0)
+        return sorted((*rows, *_forwards(self._book)), key=lambda row: row.time_s or 0)
 
     def unexplained(self, entries: Iterable[LightningEntry]) -> list[Row]:
         """Return a row for what the channels hold beyond the transfers, changes and `entries`, unless that is 0."""
@@ -104,6 +110,19 @@ class ChannelRows:
                         txid,
                         Transfer(RowKind.CHANNEL_OPEN, account.channel.hex() if account else "", -sats),
                     )
+
+
+def _forwards(book: WalletDb) -> Iterator[Row]:
+    for forward in all_forwards(book):
+        msat = forward.received_msat - forward.sent_msat
+        kind = RowKind.FORWARD_LOSS if msat < 0 else RowKind.FORWARD_FEE
+        note = f"{forward.received_msat} msat in by channel {forward.incoming.hex()[:12]}; {forward.sent_msat} msat out"
+        yield replace(
+            _row(kind, forward.at_ms // 1000, forward.outgoing.hex(), msat), id=forward.id.hex(), note=note
+        )
+    msat, time_s = pending_forwards(book)
+    if msat:
+        yield replace(_row(RowKind.FORWARD_PENDING, time_s, "", msat), status=RowStatus.UNCONFIRMED)
 
 
 def _changes(position: Position) -> Iterator[Row]:

@@ -28,6 +28,9 @@ class RowKind(StrEnum):
     CHANNEL_GAIN = "channel-gain"
     LOOP_OUT = "loop-out"
     LOOP_OUT_FEE = "loop-out-fee"
+    FORWARD_FEE = "forward-fee"
+    FORWARD_LOSS = "forward-loss"
+    FORWARD_PENDING = "forward-pending"
     PUSH = "push"
     UNEXPLAINED = "unexplained"
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from assent._client.payment_state.channel_accounts import read_accounts, write_accounts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
-from cluster.features.channels.protocol.accounts import Settlement, held_msat
+from cluster.features.channels.protocol.accounts import Settlement, as_it_stands, held_msat
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from lightning.log.state import Channel, Stage, State
@@ -28,6 +28,18 @@ def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) 
         accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]
         write_accounts(ledger, accounts, known)
         _note_loop_outs(ledger, status.state)
+        _note_forwards(ledger, status, now_ms)
+
+
+def _note_forwards(ledger: Ledger, status: Status, now_ms: int) -> None:
+    """Store what the accounts include for the forwards in the host's list, and for those that are open."""
+    if (said := status.forwards) is not None:
+        msat = said.end.msat + sum(as_it_stands(held, said.missed).msat for held in status.state.forwards)
+        with ledger.book.writing() as db:
+            db.execute("REPLACE INTO forward_status VALUES (1, ?, ?, ?)", (said.host, msat, now_ms))
+    elif ledger.book.rows("SELECT 1 FROM forward_status"):
+        with ledger.book.writing() as db:
+            db.execute("DELETE FROM forward_status")
 
 
 def _note_loop_outs(ledger: Ledger, state: State) -> None:
@@ -62,7 +74,7 @@ def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> It
         if account is not None and account.stage is AccountStage.RESOLVED:
             continue  # no host can rewrite it later
         if (channel := state.channel(channel_id)) is not None:
-            account = _certified(state, channel, account, hosted, settlement)
+            account = _certified(status, channel, account, hosted, settlement)
         elif channel_id in used:
             account = _resolved(account, hosted, settlement)
         elif account is not None and account.stage in {AccountStage.OPEN, AccountStage.CLOSING}:
@@ -72,7 +84,7 @@ def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> It
 
 
 def _certified(
-    state: State,
+    status: Status,
     channel: Channel,
     known: ChannelAccountRecord | None,
     hosted: HostedChannel | None,
@@ -81,7 +93,13 @@ def _certified(
     proposal, terms = channel.proposal, channel.terms
     if terms is None or not channel.ours:
         return None
-    parts = [(held, part) for held in state.payments for part in held.parts if part.channel == channel.id]
+    state, missed = status.state, () if status.forwards is None else status.forwards.missed
+    parts = [
+        (held, part)
+        for held in state.payments + state.forwards
+        for part in held.parts
+        if part.channel == channel.id
+    ]
     claimed_msat = 0
     if channel.stage is Stage.CLOSED:
         claimed_msat = settlement.claimed_msat if settlement else known.claimed_msat if known else 0
@@ -91,9 +109,10 @@ def _certified(
         stage=_stage(channel, hosted),
         closing_index=proposal.closing_index,
         push_msat=proposal.push_msat,
-        owned_msat=max(0, held_msat(state, channel) - paid_msat),
+        owned_msat=max(0, held_msat(state, channel, missed) - paid_msat),
         claimed_msat=claimed_msat,
         in_flight_msat=sum(part.msat for held, part in parts if not held.preimage),
+        has_forwards=any(channel.id in held.forward.channels for held in state.forwards),
     )
 
 
@@ -122,8 +141,8 @@ def _resolved(
         return None
     if account.stage in {AccountStage.UNFUNDED, AccountStage.OPENING} and not was_closed:
         return replace(account, stage=AccountStage.RESOLVED, push_msat=0, owned_msat=None)
-    if account.stage is not AccountStage.CLOSED or account.in_flight_msat:
-        account = replace(account, owned_msat=None, in_flight_msat=0)
+    if account.stage is not AccountStage.CLOSED or account.in_flight_msat or account.has_forwards:
+        account = replace(account, owned_msat=None, in_flight_msat=0, has_forwards=False)
         if settlement is not None and max(settlement.held_msat, settlement.push_msat) <= 1000 * account.sats:
             owned_msat = max(0, settlement.held_msat - settlement.claimed_msat)
             push_msat = settlement.push_msat if known is None else known.push_msat

@@ -109,6 +109,7 @@ def health_of(
             exits, status.tip, {it.channel: it.facts.locks_a_day for it in status.channels if it.facts}
         ),
         is_handing_over=state.retiring is not None,
+        forwards_msat=tuple(held.forward.msat for held in state.forwards),
         has_host=True,
         needs_host=_needs_host(group, roster, status),
         has_view=bool(status.tip) if len(status.awake) > group.f else None,

@@ -18,6 +18,7 @@ from assent._client.channels.results import (
     Channel,
     ChannelCondition,
     ChannelEnding,
+    ChannelForward,
     ChannelHtlc,
     ChannelMember,
     ChannelPhase,
@@ -37,7 +38,7 @@ from lightning.htlc_deadlines import htlcs_in_flight
 from lightning.log.certificates import check_certified
 from lightning.log.closing_duty import locks_left
 from lightning.log.state import Channel as CertifiedChannel
-from lightning.log.state import Stage
+from lightning.log.state import Forwarding, Stage
 from lightning.values import Refusal, decode
 from lightning.views import ChannelView
 
@@ -224,8 +225,16 @@ def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
         returned_sats=view.returned_sats,
         trouble="" if trouble is None else one_line(trouble.reason),
         trouble_code="" if trouble is None else trouble.tag,
+        forwards=tuple(_forward(it) for it in status.state.forwards if hosted.channel in it.forward.channels),
+        uses_hint=hosted.facts is not None and hosted.facts.uses_hint,
     )
     return info if certified is None else _as_certified(info, hosted.phase, certified)
+
+
+def _forward(held: Forwarding) -> ChannelForward:
+    forward = held.forward
+    ids = forward.id.hex(), forward.payment_hash.hex(), forward.incoming.channel.hex(), forward.channel.hex()
+    return ChannelForward(*ids, forward.msat, forward.fee_msat, held.stage.value)
 
 
 def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> Channel:

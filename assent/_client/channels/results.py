@@ -15,10 +15,13 @@ __all__ = [
     "Channel",
     "ChannelCondition",
     "ChannelEnding",
+    "ChannelForward",
     "ChannelHtlc",
     "ChannelMember",
     "ChannelPhase",
     "ChannelWallet",
+    "HintHop",
+    "RouteHint",
     "short_id",
 ]
 
@@ -67,6 +70,38 @@ class ChannelHtlc(Struct, frozen=True):
     last_block: int
 
 
+class ChannelForward(Struct, frozen=True):
+    """An open forward of `msat`. `stage` is that of our HTLC: `waiting`, `added`, `paid` or `gone`."""
+
+    id: str
+    payment_hash: str
+    incoming_channel: str
+    outgoing_channel: str
+    msat: int
+    fee_msat: int
+    stage: str
+
+
+class HintHop(Struct, frozen=True):
+    """A channel from `node_id` towards a payee, with lnd's names. `chan_id` is its short id as a decimal number."""
+
+    node_id: str
+    chan_id: str
+    fee_base_msat: int
+    fee_proportional_millionths: int
+    cltv_expiry_delta: int
+
+
+class RouteHint(Struct, frozen=True):
+    """The `paths` through us to the peer `payee` of a channel, by the host's account. `hint` has them as one word."""
+
+    channel: str
+    payee: str
+    hint: str
+    paths: tuple[tuple[HintHop, ...], ...]
+    warnings: tuple[str, ...]
+
+
 class Channel(Struct, frozen=True, kw_only=True):
     """A Lightning channel, with the fields of `assent channel show --json`.
 
@@ -84,6 +119,7 @@ class Channel(Struct, frozen=True, kw_only=True):
         warnings: all that hinders the channel, and what helps.
         book_bits, payments_left: the size of its book, and about how many more payments that lasts for.
         renewal: its part in a renewal that this client has not finished, or "".
+        uses_hint: invoices name it by a route hint from its peer's owner.
     """
 
     id: str
@@ -119,6 +155,8 @@ class Channel(Struct, frozen=True, kw_only=True):
     book_bits: int | None = None
     payments_left: int | None = None
     renewal: str = ""
+    forwards: tuple[ChannelForward, ...] = ()
+    uses_hint: bool = False
 
 
 class ChannelMember(Struct, frozen=True):

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.book_copies import BookCopies
+from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.funding import funding_of
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.invoices.invoices import refresh_invoices
@@ -50,6 +51,7 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             if not has_service(wallet):
                 with suppress(ClusterError):
                     catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
+                    ForwardWatch(wallet.ledger, line).catch_up(status, min(answer_s, _SERVICE_ANSWER_S))
                     fetch_receipts(client, wallet, line, status)
         if not has_service(wallet):  # or the books could not explain what invoices have brought
             with suppress(ClusterError):

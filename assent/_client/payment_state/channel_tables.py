@@ -10,7 +10,7 @@ from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.tails import INVOICE_TOKEN
-from cluster.protocol.records.channel_accounts import ChannelAccountRecord
+from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.payments import (
@@ -61,6 +61,12 @@ CREATE TABLE IF NOT EXISTS loop_out (number INTEGER PRIMARY KEY, payment BLOB UN
     STRICT;
 CREATE INDEX IF NOT EXISTS loop_out_unreported ON loop_out (number) WHERE NOT is_reported;
 CREATE INDEX IF NOT EXISTS loop_out_open ON loop_out (number) WHERE is_open;
+CREATE TABLE IF NOT EXISTS forward (number INTEGER PRIMARY KEY, id BLOB UNIQUE, msat INTEGER, body BLOB,
+    is_reported INTEGER) STRICT;
+CREATE INDEX IF NOT EXISTS forward_unreported ON forward (number) WHERE NOT is_reported;
+CREATE TABLE IF NOT EXISTS forward_list (host BLOB PRIMARY KEY, count INTEGER, msat INTEGER, last BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS forward_status (only INTEGER PRIMARY KEY CHECK (only = 1), host BLOB, msat INTEGER,
+    at_ms INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS receipt_list (host BLOB PRIMARY KEY, cursor BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
@@ -124,6 +130,9 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
             _index_result(db, entry, body, is_restored=is_restored)
         case ChannelAccountRecord():
             db.execute("REPLACE INTO channel_account VALUES (?, ?)", (entry.channel, body))
+        case ForwardRecord():
+            row = entry.id, entry.received_msat - entry.sent_msat, body, is_restored
+            db.execute("INSERT OR IGNORE INTO forward VALUES (NULL, ?, ?, ?, ?)", row)
         case LoopOutRecord():
             db.execute(
                 "INSERT INTO loop_out (payment, hash, is_open, body) VALUES (?1, ?2, ?3, ?4)"

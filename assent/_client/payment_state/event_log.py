@@ -22,6 +22,7 @@ __all__ = [
     "Change",
     "EventApproval",
     "EventDeposit",
+    "EventForward",
     "EventInvoice",
     "EventLog",
     "EventLoopOut",
@@ -56,6 +57,8 @@ class EventType(StrEnum):
     LOOP_OUT_DONE = "loop_out.done"
     LOOP_OUT_FAILED = "loop_out.failed"
     LOOP_OUT_LOST = "loop_out.lost"
+    FORWARD_SETTLED = "forward.settled"
+    FORWARD_LOST = "forward.lost"
 
 
 class EventApproval(Struct, frozen=True):
@@ -148,6 +151,17 @@ class EventLoopOut(Struct, frozen=True):
     txid: str | None
 
 
+class EventForward(Struct, frozen=True):
+    """A forward that has ended, by the host's account. It earned `received_msat` less `sent_msat`, or lost that."""
+
+    id: str
+    payment_hash: str
+    incoming_channel: str
+    outgoing_channel: str
+    received_msat: int
+    sent_msat: int
+
+
 class WalletEvent(Struct, frozen=True):
     """Something that happened to a `payment`, a `deposit` or an `invoice`. `time_ms` is when this client noticed it."""
 
@@ -161,6 +175,7 @@ class WalletEvent(Struct, frozen=True):
     cancelled_invoice: EventInvoice | None = None
     """Apart from `invoice`, since a program may credit every event that has that field."""
     loop_out: EventLoopOut | None = None
+    forward: EventForward | None = None
 
 
 class Change(Struct, frozen=True, omit_defaults=True):
@@ -172,6 +187,7 @@ class Change(Struct, frozen=True, omit_defaults=True):
     invoice: EventInvoice | None = None
     cancelled_invoice: EventInvoice | None = None
     loop_out: EventLoopOut | None = None
+    forward: EventForward | None = None
 
 
 _CHANGE = msgpack.Decoder(Change)
@@ -268,4 +284,5 @@ def _event(epoch: Epoch, number: int, time_ms: int, body: bytes) -> WalletEvent:
         change.invoice,
         change.cancelled_invoice,
         change.loop_out,
+        change.forward,
     )

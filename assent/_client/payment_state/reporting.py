@@ -10,7 +10,15 @@ from assent._client.payment_state.deposit_events import (
     skip_final_deposits,
     take_deposit_changes,
 )
-from assent._client.payment_state.event_log import Change, EventInvoice, EventLog, EventLoopOut, EventType
+from assent._client.payment_state.event_log import (
+    Change,
+    EventForward,
+    EventInvoice,
+    EventLog,
+    EventLoopOut,
+    EventType,
+)
+from assent._client.payment_state.forwards import unreported_forwards
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unreported_loops
@@ -20,6 +28,7 @@ from assent._client.payment_state.payment_events import payment_updates, store_u
 from assent._client.payment_state.queue import Stage
 from assent._client.records import wallets_of_client
 from cluster.protocol.messages.tails import INVOICE_ROUTE
+from cluster.protocol.records.channel_accounts import ForwardRecord
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from taproot import Network
 
@@ -92,6 +101,13 @@ class Reporter:
                 self._log.append([_invoice_ended(invoice) for invoice in invoices], now_ms)
                 numbers = [(invoice.number,) for invoice in invoices]
                 db.executemany("UPDATE own_invoice SET is_reported = 1 WHERE number = ?", numbers)
+        while forwards := unreported_forwards(self._book, _PAGE):
+            with self._book.writing() as db:
+                self._start(now_ms := self._ledger.now_ms())
+                self._log.append([_forward_ended(forward) for forward in forwards], now_ms)
+                db.executemany(
+                    "UPDATE forward SET is_reported = 1 WHERE id = ?", zip(it.id for it in forwards)
+                )
         for loop in unreported_loops(self._book):
             with self._book.writing() as db:
                 self._start(now_ms := self._ledger.now_ms())
@@ -158,3 +174,9 @@ def _loop_ended(loop: LoopOutRecord, payment: Payment | None) -> Change:
     has_paid = payment.channel.preimage or payment.channel.sent_msat
     kind = EventType.LOOP_OUT_LOST if has_paid else EventType.LOOP_OUT_FAILED
     return Change(kind, loop_out=EventLoopOut(*facts, 0, None))
+
+
+def _forward_ended(forward: ForwardRecord) -> Change:
+    ids = forward.id.hex(), forward.payment_hash.hex(), forward.incoming.hex(), forward.outgoing.hex()
+    kind = EventType.FORWARD_SETTLED if forward.received_msat else EventType.FORWARD_LOST
+    return Change(kind, forward=EventForward(*ids, forward.received_msat, forward.sent_msat))

@@ -97,6 +97,8 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
         "channel_exit_coins_missing_sats": Metric(
             "What the free coins lack to pay for all forced closes.", ("wallet",)
         ),
+        "channel_open_forwards": Metric("Forwards in the certified state, of at most 8.", ("wallet",)),
+        "channel_open_forward_sats": Metric("The sum of those forwards.", ("wallet",)),
         "channel_book_locks": Metric("Exit locks left in the emptiest book of an open channel.", ("wallet",)),
         "channel_host_up": Metric("1 if the host answers.", ("wallet",)),
         "channel_needs_host": Metric(
@@ -127,6 +129,9 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
         "oldest_open_payment_seconds": Metric(
             "Age of the oldest open payment, or 0 if none is open.", ("wallet",)
         ),
+        "forwards_total": Metric("Booked forwards that were `settled` or `lost`.", ("wallet", "outcome")),
+        "forward_earned_msat_total": Metric("What the settled forwards have earned.", ("wallet",)),
+        "forward_lost_msat_total": Metric("What the lost forwards have cost.", ("wallet",)),
         "webhook_backlog": Metric(
             "Events that are not yet delivered, added up over all webhooks.", ("wallet",)
         ),

@@ -18,6 +18,8 @@ def channel_samples(health: ChannelHealth) -> Iterator[Sample]:
         "channel_duties_late": len(health.late) if is_known else None,
         "channel_exit_coins_missing_sats": health.exit_coins_missing_sats,
         "channel_book_locks": min((book.locks_left for book in health.books), default=None),
+        "channel_open_forwards": len(health.forwards_msat) if is_known else None,
+        "channel_open_forward_sats": sum(health.forwards_msat) // 1000 if is_known else None,
         "channel_host_up": health.has_host,
         "channel_needs_host": None if health.needs_host is None else bool(health.needs_host),
         "channel_view_fresh": health.has_view,

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from assent._client.deliveries.store import webhook_backlog
 from assent._client.holdings import balance
+from assent._client.payment_state.forwards import forward_totals
 from assent._client.payments.counting import count_payments
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config
@@ -20,6 +21,7 @@ from assent._device.monitoring.service_status import ServiceStatus
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["wallet_samples"]
 
@@ -65,7 +67,7 @@ def _wallets_with(root: Path, network: str, databases: frozenset[Path]) -> dict[
 
 def _figures(datadir: DataDir, name: str, known: KnownWallet) -> Iterator[Sample]:
     with stored_wallet(datadir, known) as wallet:
-        for sample in (*_payments(wallet), *_coins(wallet)):
+        for sample in (*_payments(wallet), *_coins(wallet), *_forwards(wallet)):
             yield sample._replace(labels=(name, *sample.labels))
         # This comes last, so that an invalid service.yaml hides nothing else.
         yield Sample("webhook_backlog", webhook_backlog(wallet.book, read_service_config(datadir)), (name,))
@@ -75,6 +77,15 @@ def _payments(wallet: SyncedWallet) -> Iterator[Sample]:
     counts, now_ms = count_payments(wallet), wallet.ledger.now_ms()
     yield from (Sample("payments", count, (status,)) for status, count in counts.by_status.items())
     yield Sample("oldest_open_payment_seconds", max(0, now_ms - (counts.oldest_open_ms or now_ms)) // 1000)
+
+
+def _forwards(wallet: SyncedWallet) -> Iterator[Sample]:
+    if is_channel_wallet(wallet.known.wallet.charter):
+        totals = forward_totals(wallet.book)
+        yield Sample("forwards_total", totals.settled, ("settled",))
+        yield Sample("forwards_total", totals.lost, ("lost",))
+        yield Sample("forward_earned_msat_total", totals.earned_msat)
+        yield Sample("forward_lost_msat_total", totals.lost_msat)
 
 
 def _coins(wallet: SyncedWallet) -> Iterator[Sample]:

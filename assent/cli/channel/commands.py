@@ -8,6 +8,7 @@ from assent.cli.channel.accepting import accept
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
 from assent.cli.channel.forgiving import forgive
+from assent.cli.channel.hints import hint, use_hint
 from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
 from assent.cli.channel.loop_out import loop_out, loop_outs
@@ -32,6 +33,8 @@ __all__ = ["channel"]
         show,
         loop_out,
         loop_outs,
+        hint,
+        use_hint,
         renew,
         close,
         address,

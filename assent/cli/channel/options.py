@@ -34,7 +34,9 @@ __all__ = [
     "wallet_option",
 ]
 
-LIMITS = f"Channels pay invoices and receive, but do not forward. {TRUSTED.capitalize()}."
+LIMITS = (
+    f"Channels pay invoices and receive, and forward only if the policies say so. {TRUSTED.capitalize()}."
+)
 
 wallet_option = click.option(
     "--wallet", default="", metavar="NAME", help="Channel wallet to use, if there are several."

@@ -29,6 +29,12 @@ _ENDINGS = {
     ChannelEnding.THEIRS: "by force, by the peer",
     ChannelEnding.REVOKED: "by the peer with a REVOKED state",
 }
+_STAGES = {
+    "waiting": "the members judge it",
+    "added": "the next peer has it",
+    "paid": "paid out, and not yet final where it came in",
+    "gone": "not paid out, and not yet final where it came in",
+}
 
 
 def print_channel(output: Output, channel: Channel) -> None:
@@ -94,10 +100,20 @@ def _rows(channel: Channel) -> Iterator[str]:
     yield f"{short_id(channel)}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
     if channel.min_send_msat:
         yield f"  {_can_move(channel)}"
+    yield from _forward_lines(channel)
     yield from _life_lines(channel)
     yield from (
         f"  {line}" for line in _reasons(channel, ChannelWarningCode.TOO_FEW_COINS, ChannelWarningCode.FROZEN)
     )
+
+
+def _forward_lines(channel: Channel) -> Iterator[str]:
+    for forward in channel.forwards:
+        way = f"from {forward.incoming_channel[:12]} to {forward.outgoing_channel[:12]}"
+        fee = exact_amount(forward.fee_msat)
+        yield f"  forward: {sats(forward.msat // 1000)} {way}, fee {fee}; {_STAGES[forward.stage]}"
+    if channel.uses_hint:
+        yield "  invoices have the route hint from `assent channel use-hint`"
 
 
 def _life_lines(channel: Channel) -> Iterator[str]:
@@ -163,6 +179,7 @@ def _channel_lines(channel: Channel) -> Iterator[str]:
             f"  HTLC: {sats(htlc.msat // 1000)} {'out' if htlc.is_outgoing else 'in'}, until block "
             f"{htlc.last_block:,}, hash {htlc.payment_hash}"
         )
+    yield from _forward_lines(channel)
     yield from _life_lines(channel)
     yield from _closing_lines(channel)
     for line in _reasons(channel):

@@ -110,6 +110,8 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
     elif (loop := event.loop_out) is not None:
         amount = _amount(loop.amount_sats, amounts)
         text = f"a loop out{amount} {happened}. See: assent channel loop-outs {loop.id[:12]}"
+    elif (forward := event.forward) is not None:
+        text = f"a forward{_amount(forward.sent_msat // 1000, amounts)} {happened}. See: assent history"
     else:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"

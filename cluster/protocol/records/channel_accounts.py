@@ -1,4 +1,4 @@
-"""A client's record of what is ours in a channel."""
+"""A client's records of what is ours in a channel, and of the forwards between channels."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ class ChannelAccountRecord(Body, frozen=True):
         claimed_msat: what our HTLCs have paid out on chain.
         returned_sats: what the members have seen arrive in the wallet.
         funded_ms, closed_ms: when the client first saw that, or 0.
+        has_forwards: open forwards use the channel, and may still change `owned_msat`.
     """
 
     channel: Bytes32
@@ -52,3 +53,15 @@ class ChannelAccountRecord(Body, frozen=True):
     is_punished: bool = False
     funded_ms: Millis = 0
     closed_ms: Millis = 0
+    has_forwards: bool = False
+
+
+class ForwardRecord(Body, frozen=True):
+    """A forward that has moved money, by its host's account. An amount is 0 if that HTLC was not paid."""
+
+    id: Bytes32
+    payment_hash: Bytes32
+    incoming: Bytes32
+    outgoing: Bytes32
+    received_msat: _Number
+    sent_msat: _Number

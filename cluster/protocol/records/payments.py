@@ -9,7 +9,7 @@ from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
-from cluster.protocol.records.channel_accounts import ChannelAccountRecord
+from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.moves import MoveRecord
@@ -280,6 +280,7 @@ CHANNEL_KINDS: dict[str, type[Body]] = {
     "invoice-paid": InvoicePaidRecord,
     "invoice-cancelled": InvoiceCancelledRecord,
     "loop-out": LoopOutRecord,
+    "forward": ForwardRecord,
 }
 """The stored names of the records that only a client with a channel wallet has."""
 

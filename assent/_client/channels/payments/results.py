@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from assent._client.channels.capacity import refresh_capacity
+from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
@@ -34,6 +35,8 @@ def refresh_books(wallet: SyncedWallet, line: NewsLine) -> Status | None:
         with suppress(ClusterError):
             catch_up(wallet.ledger, line, _ANSWER_S)
             HistoryUpkeep(wallet.ledger, line).run_once(_ANSWER_S)
+            if status is not None and status.forwards is not None:
+                ForwardWatch(wallet.ledger, line).catch_up(status, _ANSWER_S)
     return status
 
 

@@ -120,6 +120,7 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         view_concerns=() if member.chain is None else tuple(member.chain.concerns()),
         is_handing_over=membership.state.retiring is not None,
         warnings=member.warnings,
+        forwards_msat=tuple(held.forward.msat for held in membership.state.forwards),
     )
     lacks_policy = not (profile and profile.channel_rules)
     # A host that had the log would have passed it on at once.
