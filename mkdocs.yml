@@ -63,6 +63,7 @@ nav:
           - guides/hold-a-channel.md
           - guides/be-paid.md
           - guides/get-inbound-liquidity.md
+          - guides/forward-payments.md
           - guides/sell-a-page.md
           - guides/connect-an-app.md
           - guides/fund-an-lnd-channel.md
