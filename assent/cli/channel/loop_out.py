@@ -57,7 +57,7 @@ def loop_out(
     wait: str,
     yes: bool,
 ) -> None:
-    """Make room to receive: pay AMOUNT to a provider through a channel, and get it back on the chain, less fees.
+    """Pay AMOUNT to a provider through a channel, which can then receive more, and get it back on chain, less fees.
 
     The provider can take the payment only after its coins have six confirmations and this client has claimed them. Keep
     this command or `assent run` running until the claim is mined. A repeat follows the same loop out, and until the

@@ -17,7 +17,7 @@ from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
 from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
 from assent._client.channels.loop_out.watching import LockupWatch
-from assent._client.payment_state.by_channel import SENDING, ByChannel
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
 from assent._client.payment_state.reporting import Reporter
@@ -129,6 +129,7 @@ class _Claimer:
             "",
             "",
         )
+        may_be_out = paying.can_succeed and paying.progress != UNDECIDED
         is_late = self._offer.timeout - tip.height < SAFE_BLOCKS
         if stop is not None or paying.is_unproven:
             was_held = stop is not None and stop.reason is StopReason.REJECTED and paying.progress == SENDING
@@ -137,10 +138,8 @@ class _Claimer:
         elif is_late:
             # This only keeps the host from sending again. An HTLC that is out stays until the provider fails it.
             stop = StopRecord(now_ms, loop.payment, b"", StopReason.WITHDRAW, "")
-            self._store(
-                replace(loop, failure=code if paying.progress == SENDING or locked else "loop-not-sent"), stop
-            )
-        elif locked and not code and paying.can_succeed:
+            self._store(replace(loop, failure=code if may_be_out else "loop-not-sent"), stop)
+        elif locked and not code and may_be_out:
             self._claim(locked, tip)
         else:
             store_awaited(self._ledger, loop, text if locked or paying.progress == SENDING else "")

@@ -10,6 +10,7 @@ from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, failure_of, loop_out_of
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.payment_state.by_channel import SENDING
 from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -21,6 +22,9 @@ __all__ = ["LoopOutWaits", "follow_loop_out"]
 
 _TURN_S, _PROOF_S = 2.0, 60.0
 """How long the host is heard between two looks at the chain at least, and how long a command stays for receipts."""
+
+_EXTRA_S = 10.0
+"""How much longer the host is heard while the approval, or the certificate of the fee, is missing."""
 
 _CONSEQUENCES = {
     LoopOutStatus.FAILED: "nothing was paid",
@@ -95,13 +99,21 @@ class _Follower:
     def _hear_host(self, until_s: float) -> None:
         try:
             line, payments, prover = self._host = self._host or self._connect()
-            while (left_s := until_s - time.monotonic()) > 0:
+            while (left_s := until_s + _EXTRA_S * self._expects_news() - time.monotonic()) > 0:
                 payments.step(line.take())
                 prover.step()
                 line.wait(min(left_s, 0.5))
         except ClusterError as error:  # the claim must go on without the host
             self._tell(str(error))
             time.sleep(max(0.0, until_s - time.monotonic()))
+
+    def _expects_news(self) -> bool:
+        paying = self._wallet.ledger.index.channels.load(self._id)
+        return (
+            paying is not None
+            and paying.sent_msat is None
+            and bool(paying.preimage or paying.progress != SENDING)
+        )
 
     def _connect(self) -> tuple[NewsLine, PaymentDriver, Prover]:
         wallet = self._wallet
