@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from assent._client.service_fields import quantity_at
-from assent._client.values import amount_sats
 from cluster.errors import UsageError
 from cluster.io.state_store.config import text_at, wrong_at
+from cluster.protocol.inputs.amounts import amount_sats
 from policy.profile.tree import Fields, Node, ProfileError, need_text
 
 __all__ = ["LoopOutConfig", "parse_loop_out"]

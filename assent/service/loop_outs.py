@@ -77,9 +77,10 @@ def start_if_due(datadir: DataDir, keys: ConnectionKeys, config: LoopOutConfig) 
 
 
 def may_follow(loops: Sequence[LoopOut], now_ms: int) -> bool:
-    """Return True if another loop out may follow these, which are newest first. Raise Refused after a loss."""
+    """Return True if another loop out may follow these. Raise Refused after a loss."""
     if not all(loop.final for loop in loops):
         return False
+    loops = sorted(loops, key=lambda loop: loop.ended_ms or 0, reverse=True)
     failed = list(takewhile(lambda loop: loop.status is not LoopOutStatus.DONE, loops))
     if lost := next((loop for loop in failed if loop.status is LoopOutStatus.LOST), None):
         raise Refused(
