@@ -139,7 +139,7 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
             else {}
         )
         check(route, operation.Case(path_parameters=path, **body))
-        needs_channels = route.name.endswith(("_channel", "_invoice", "_loop_out"))
+        needs_channels = route.name.endswith(("_channel", "_invoice", "_loop_out", "_hint"))
         assert max(statuses[route.name]) < 300 or needs_channels, route.name  # this wallet has none
         if (
             route.method == "GET"
