@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from itertools import islice
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.model import Payment
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
 from assent._client.tokens.tokens import read_tokens
-from cluster.errors import StateError
-from cluster.process.party import Party, unseal_seed
+from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import AttemptRecord, ChannelOrderRecord, QueuedRecord, RenewedRecord
 
-__all__ = ["reissue_instructions", "reseal_loop_outs"]
+__all__ = ["reissue_instructions"]
 
 _STORED_AT_ONCE = 1_000
 
@@ -44,22 +42,6 @@ def reissue_instructions(party: Party, keys: ConnectionKeys) -> None:
             records = _renewed(ledger, authority, party.part.identity, tokens)
             while part := list(islice(records, _STORED_AT_ONCE)):
                 party.append_records(*part, wallet_id=ledger.wallet_id)
-
-
-def reseal_loop_outs(party: Party, passphrase: bytes, keys: ConnectionKeys) -> None:
-    """Seal the secrets of a stopped client's open loop outs under both its present and its next keys."""
-    with closing(AllWallets(party, wallets_of_client(party))) as wallets:
-        loops = [(ledger.wallet_id, loop) for _, ledger in wallets for loop in open_loops(ledger.book)]
-    if not loops:
-        return
-    from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key  # it loads channel code
-
-    seed = unseal_seed(party.datadir, passphrase)
-    old, new = sealing_key(seed.keys(party.config.network)), sealing_key(keys)
-    seed.wipe()
-    for wallet_id, loop in loops:
-        with suppress(StateError):  # an altered record must not keep the client from its new keys
-            party.append_records(LoopSecrets.of(loop, old).sealed_in(loop, old, new), wallet_id=wallet_id)
 
 
 def _renewed(

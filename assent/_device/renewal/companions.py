@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from assent._client.channels.loop_out.secrets import reseal_loop_outs
 from assent._client.members.boards import known_board
-from assent._client.payments.renewing import reissue_instructions, reseal_loop_outs
+from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens.tokens import reissue_tokens
 from assent._device.datadir import make_part
 from cluster.io.storage.datadir import DataDir

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis
 from cluster.protocol.records.log import Body
+from taproot.spend import LoopTerms
 
 
 class LoopOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -21,6 +22,13 @@ class LoopOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
     claim_key: bytes
     timeout: Count
     height: Count
+
+    @property
+    def terms(self) -> LoopTerms:
+        """What the order shows to the members."""
+        return LoopTerms(
+            self.provider_key, self.claim_key, self.timeout, self.lockup_sats, self.claim_fee_sats
+        )
 
 
 class LoopClaim(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -9,18 +9,8 @@ from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES
 from cluster.protocol.records.loop_outs import LoopClaim, LoopOffer
 from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Output, Tx
 from policy.profile.wording import sats
-from taproot.spend import LoopTerms
 
-__all__ = [
-    "CLAIM_VSIZE",
-    "DEPTH",
-    "SAFE_BLOCKS",
-    "Locked",
-    "claim_tx",
-    "next_fee_sats",
-    "obstacle",
-    "terms_of",
-]
+__all__ = ["CLAIM_VSIZE", "DEPTH", "SAFE_BLOCKS", "Locked", "claim_tx", "next_fee_sats", "obstacle"]
 
 DEPTH, SAFE_BLOCKS, CLAIM_VSIZE = 6, 72, 152
 _FRESH_TIP_S = 7_200
@@ -42,13 +32,6 @@ class Locked(NamedTuple):
         """The transaction as members take it, or empty bytes if it is pruned or too large."""
         stripped = self.tx.raw and unsigned(self.tx.raw)
         return stripped if len(stripped) <= MAX_LOCKUP_BYTES else b""
-
-
-def terms_of(offer: LoopOffer) -> LoopTerms:
-    """Return the terms that the order shows to the members."""
-    return LoopTerms(
-        offer.provider_key, offer.claim_key, offer.timeout, offer.lockup_sats, offer.claim_fee_sats
-    )
 
 
 def obstacle(

@@ -4,21 +4,28 @@ from __future__ import annotations
 
 import hmac
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from hashlib import sha256
+from typing import TYPE_CHECKING
 
 from msgspec import msgpack
 from msgspec.structs import replace
 
+from assent._client.payment_state.loop_outs import open_loops
+from assent._client.payments.all_wallets import AllWallets
+from assent._client.records import wallets_of_client
 from cluster.errors import StateError
+from cluster.process.party import Party, unseal_seed
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from curve import SecretScalar, schnorr_sign
-from lightning.bolt3.tx import Tx
 from taproot.spend import TapLeaf
 
-__all__ = ["LoopSecrets", "sealing_key"]
+if TYPE_CHECKING:
+    from lightning.bolt3.tx import Tx
+
+__all__ = ["LoopSecrets", "reseal_loop_outs", "sealing_key"]
 
 
 def sealing_key(keys: ConnectionKeys) -> bytes:
@@ -56,6 +63,20 @@ class LoopSecrets:
         """Return a claim with its witness, which is the same each time."""
         signature = schnorr_sign(self._key, claim.digest(0, leaf.script), bytes(32))
         return claim.witnessed((signature, self._secret[:32], leaf.script, leaf.control_block)).to_bytes()
+
+
+def reseal_loop_outs(party: Party, passphrase: bytes, keys: ConnectionKeys) -> None:
+    """Seal the secrets of a stopped client's open loop outs under both its present and its next keys."""
+    with closing(AllWallets(party, wallets_of_client(party))) as wallets:
+        loops = [(ledger.wallet_id, loop) for _, ledger in wallets for loop in open_loops(ledger.book)]
+    if not loops:
+        return
+    seed = unseal_seed(party.datadir, passphrase)
+    old, new = sealing_key(seed.keys(party.config.network)), sealing_key(keys)
+    seed.wipe()
+    for wallet_id, loop in loops:
+        with suppress(StateError):  # an altered record must not keep the client from its new keys
+            party.append_records(LoopSecrets.of(loop, old).sealed_in(loop, old, new), wallet_id=wallet_id)
 
 
 def _context(loop: LoopOutRecord) -> bytes:

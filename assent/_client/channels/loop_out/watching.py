@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.channels.loop_out.rules import DEPTH, Locked, terms_of
+from assent._client.channels.loop_out.rules import DEPTH, Locked
 from chain.source import ChainFault, Source, Tip
 from cluster.protocol.records.loop_outs import LoopOffer
 from lightning.bolt3.tx import Outpoint
@@ -15,7 +15,7 @@ class LockupWatch:
     """Keeps what it has scanned in memory. A restart or a reorg scans again from the offer's block."""
 
     def __init__(self, offer: LoopOffer) -> None:
-        self._offer, self.lockup = offer, reverse_lockup(terms_of(offer), offer.payment_hash)
+        self._offer, self.lockup = offer, reverse_lockup(offer.terms, offer.payment_hash)
         self._outputs: dict[Outpoint, Locked] = {}
         self._height, self._mark = 0, ("", b"")
 

@@ -8,7 +8,6 @@ from collections import Counter
 from collections.abc import Container
 from itertools import islice, zip_longest
 
-from assent._client.channels.loop_out.rules import terms_of
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.channels.payments.proofs import trouble_of
@@ -100,7 +99,7 @@ def request_or_stop(
         return stop(f"{_MOST_REQUESTS} requests came too late for the channels' log; check the host")
     if loop and (loop.claims or loop.failure):
         return stop("the hash of a loop out is not ordered again once its preimage may be out")
-    terms, only = (terms_of(loop.offer), loop.offer.channel or None) if loop else (None, None)
+    terms, only = (loop.offer.terms, loop.offer.channel or None) if loop else (None, None)
     last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
     ordered = write_order(
         PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only)
