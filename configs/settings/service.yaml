@@ -15,7 +15,7 @@ http:
 #   paywall: [{path: /paid, price: 500sat, pass: 24h}]
 #   addresses: [{name: tips}]
 
-# Make room in full channels (docs/guides/get-inbound-liquidity.md). With `provider` alone, only tokens start that.
+# Loop out of full channels (docs/guides/get-inbound-liquidity.md). With `provider` alone, only tokens start that.
 # loop_out: {provider: "https://swaps.example", when_below: 200_000sat, amount: 500_000sat, max_cost: 5_000sat}
 
 # Payments with `batch: true` share a transaction.

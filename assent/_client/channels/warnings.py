@@ -67,7 +67,7 @@ def too_little_capacity(receivable_msat: int) -> ChannelWarning:
     return ChannelWarning(
         ChannelWarningCode.TOO_LITTLE_CAPACITY,
         f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail; if they are full, "
-        "make room with `assent channel loop-out`",
+        "move funds out with `assent channel loop-out`",
     )
 
 
