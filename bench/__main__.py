@@ -29,6 +29,7 @@ PARTS = (
     "swaps",
     "routes",
     "channels",
+    "forwards",
     "offers",
     "paywall",
     "channel_growth",

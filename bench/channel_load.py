@@ -22,6 +22,7 @@ from unittest.mock import patch
 
 from worlds import btcd, lnd
 from worlds.channel_cluster import WALLET, AnchoredCluster, ChannelCluster, channel_cluster
+from worlds.forwarding_lnd import without_cooldown
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
@@ -53,13 +54,13 @@ class KeptLnd(lnd.Lnd):
             self._local.line = self._line()
         return json.load(self._answer(self._local.line, "POST", path, fields))
 
-    def bill(self, sats: int) -> str:
+    def bill(self, sats: int, **more: object) -> str:
         """Create an invoice."""
-        return self._post("/v1/invoices", value=sats)["payment_request"]
+        return self._post("/v1/invoices", value=sats, **more)["payment_request"]
 
-    def settle(self, invoice: str) -> str:
+    def settle(self, invoice: str, **more: object) -> str:
         """Pay an invoice, and return its preimage. Repeat it while the channel is full, since lnd has no queue."""
-        terms = {"timeout_seconds": 60, "no_inflight_updates": True, "max_parts": 1}
+        terms = {"timeout_seconds": 60, "no_inflight_updates": True, "max_parts": 1, **more}
         end_s = time.monotonic() + lnd.PATIENCE_S
         while time.monotonic() < end_s:
             result = self._post("/v2/router/send", payment_request=invoice, **terms)
@@ -106,7 +107,7 @@ def _policy(checkout: Path) -> str:
     rules = (checkout / "configs" / "channels.yaml").read_text().partition("\ntests:")[0]
     raised, count = re.subn(r"window: 24h, sum: \w+", "window: 24h, sum: 100btc", rules)
     assert count == 1
-    return raised
+    return without_cooldown(raised)
 
 
 def _without_our_code(command: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:

@@ -106,6 +106,9 @@ def _log_admitted(log: Log, facts: Ready) -> None:
 
 
 def _log_notice(log: Log, notice: Notice) -> None:
+    if notice.code == "forward-refused":
+        log.warning("channel notice", code=notice.code, wallet=notice.wallet, message=notice.text)
+        return
     log.warning("alarm", code=notice.code, what=notice.text, see="assent evidence list", message=notice.text)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from hashlib import sha256
 
 from curve import Point, ecdsa_verify
@@ -23,6 +24,12 @@ _DISABLED = 2
 def is_signed_by(node: bytes, said: ChannelUpdate | NodeAnnouncement) -> bool:
     """Return True if `node` signed the message."""
     return _verifies(node, _digest(encode_message(said)[2 + 64 :]), said.signature)
+
+
+def signed_update(sign: Callable[[bytes], bytes], update: ChannelUpdate) -> bytes:
+    """Return the encoded update with the signature that `sign` makes of its hash."""
+    data = encode_message(update)
+    return data[:2] + sign(_digest(data[2 + 64 :]))[:64] + data[2 + 64 :]
 
 
 def edge_of(update: ChannelUpdate, source: bytes, target: bytes, scid: int) -> Edge:

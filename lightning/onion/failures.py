@@ -11,6 +11,9 @@ from lightning.onion.packet import MAC_BYTES, mac_of, masked
 from lightning.wire.codec import Reader, WireError
 
 _PADDED_BYTES = 256
+_LEAST_BYTES = MAC_BYTES + 4 + _PADDED_BYTES
+
+_MALFORMED = Code.INVALID_ONION_VERSION, Code.INVALID_ONION_HMAC, Code.INVALID_ONION_BLINDING
 
 _BEFORE_UPDATE: dict[int, int] = {
     Code.TEMPORARY_CHANNEL_FAILURE: 0,
@@ -53,6 +56,16 @@ def seal_failure(shared_secret: bytes, code: int, data: bytes = b"") -> bytes:
     padding = max(_PADDED_BYTES - len(message), 0)
     text = len(message).to_bytes(2) + message + padding.to_bytes(2) + bytes(padding)
     return masked(b"ammag", shared_secret, mac_of(b"um", shared_secret, text) + text)
+
+
+def passed_back(shared_secret: bytes, reason: bytes, code: int, onion_hash: bytes) -> bytes | None:
+    """Return our reason for the next hop's `reason`, or for its `code` if it calls our onion malformed.
+
+    Return None for a reason that is too short to be one. A payer would blame us for that, or for an unknown code.
+    """
+    if code:
+        return seal_failure(shared_secret, code if code in _MALFORMED else Code.INVALID_ONION_KEY, onion_hash)
+    return masked(b"ammag", shared_secret, reason) if len(reason) >= _LEAST_BYTES else None
 
 
 def unknown_payment(shared_secret: bytes, htlc_msat: int, height: int) -> bytes:

@@ -1,4 +1,4 @@
-"""Reads the onion of an incoming HTLC. We are only ever the payee: forwards and blinded paths fail."""
+"""Reads the onion of an incoming HTLC, as its payee or as a hop. We take no part in blinded paths."""
 
 from __future__ import annotations
 
@@ -10,7 +10,16 @@ from lightning.node_key import NodeKey
 from lightning.onion.codes import Code
 from lightning.onion.failures import seal_failure
 from lightning.onion.packet import BadOnion, Peeled, peel
-from lightning.onion.payloads import AMOUNT, EXPIRY, METADATA, PAYMENT_DATA, read_truncated
+from lightning.onion.payloads import (
+    AMOUNT,
+    EXPIRY,
+    METADATA,
+    NEXT_CHANNEL,
+    PATH_DATA,
+    PATH_KEY,
+    PAYMENT_DATA,
+    read_truncated,
+)
 from lightning.wire.codec import Reader, WireError, bigsize
 from lightning.wire.messages import UpdateAddHtlc, UpdateFailHtlc, UpdateFailMalformedHtlc
 
@@ -30,13 +39,26 @@ class Arrived(Struct, frozen=True):
     metadata: bytes = b""
 
 
+class Onward(Struct, frozen=True):
+    """The HTLC that the payer asks us to add in the channel `scid`. A blinded path that begins with us names none."""
+
+    shared_secret: bytes
+    onion: bytes
+    msat: int = 0
+    expiry: int = 0
+    scid: int = 0
+    is_blinded: bool = False
+
+
 class _Unacceptable(Exception):
     def __init__(self, code: Code, data: bytes = b"") -> None:
         super().__init__(code.name.lower())
         self.code, self.data = code, data
 
 
-def peel_add(key: NodeKey, add: UpdateAddHtlc) -> Arrived | UpdateFailHtlc | UpdateFailMalformedHtlc:
+def peel_add(
+    key: NodeKey, add: UpdateAddHtlc, *, forwards: bool = False
+) -> Arrived | Onward | UpdateFailHtlc | UpdateFailMalformedHtlc:
     """Return what the payer says, or the message that fails the HTLC. A repeat gives the same result."""
     try:
         if add.path_key is not None:
@@ -45,6 +67,8 @@ def peel_add(key: NodeKey, add: UpdateAddHtlc) -> Arrived | UpdateFailHtlc | Upd
     except BadOnion as fault:
         return UpdateFailMalformedHtlc(add.channel_id, add.id, sha256(add.onion).digest(), int(fault.code))
     try:
+        if forwards and peeled.inner is not None:
+            return _onward(peeled, peeled.inner)
         return _checked(_read(peeled), add)
     except _Unacceptable as fault:
         return UpdateFailHtlc(
@@ -55,10 +79,7 @@ def peel_add(key: NodeKey, add: UpdateAddHtlc) -> Arrived | UpdateFailHtlc | Upd
 def _read(peeled: Peeled) -> Arrived:
     if peeled.inner is not None:
         raise _Unacceptable(Code.UNKNOWN_NEXT_PEER)
-    try:
-        records = dict(Reader(peeled.payload or b"").records())
-    except WireError:
-        raise _invalid(0) from None
+    records = _records(peeled)
     msat, expiry = _number(records, AMOUNT, 8), _number(records, EXPIRY, 4)
     if PAYMENT_DATA not in records:
         # A probe or keysend. After `invalid_onion_payload` lnd would avoid our node for its real payments too.
@@ -68,6 +89,26 @@ def _read(peeled: Peeled) -> Arrived:
             raise _invalid(number)
     total_msat, metadata = _number(records, PAYMENT_DATA, 8, start=32), records.get(METADATA, b"")
     return Arrived(peeled.shared_secret, msat, expiry, records[PAYMENT_DATA][:32], total_msat, metadata)
+
+
+def _onward(peeled: Peeled, inner: bytes) -> Onward:
+    records = _records(peeled)
+    if PATH_DATA in records and PATH_KEY in records:
+        return Onward(peeled.shared_secret, inner, is_blinded=True)
+    for number in records:
+        if number % 2 == 0 and number not in {AMOUNT, EXPIRY, NEXT_CHANNEL}:
+            raise _invalid(number)
+    msat, expiry = _number(records, AMOUNT, 8), _number(records, EXPIRY, 4)
+    if len(scid := records.get(NEXT_CHANNEL, b"")) != 8:
+        raise _invalid(NEXT_CHANNEL)
+    return Onward(peeled.shared_secret, inner, msat, expiry, int.from_bytes(scid))
+
+
+def _records(peeled: Peeled) -> dict[int, bytes]:
+    try:
+        return dict(Reader(peeled.payload or b"").records())
+    except WireError:
+        raise _invalid(0) from None
 
 
 def _number(records: dict[int, bytes], number: int, size: int, start: int = 0) -> int:

@@ -1,4 +1,4 @@
-"""Adds to each entry the steps that follow from the state: preimages, facts, payments, accepts, and last the signs."""
+"""Adds to each entry the steps that follow from the state: preimages, facts, accepts, forwards, payments, signs."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host import signing
 from cluster.features.channels.host.fee_following import FeeFollower
+from cluster.features.channels.host.forwarder import Forwarder
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.htlcs import Outgoing, PayerSide
@@ -27,7 +28,12 @@ from lightning.values import Refusal
 
 
 def fill(
-    wallet: WalletParts, receiver: Receiver, payer: PayerSide, fees: FeeFollower, entry: NextEntry
+    wallet: WalletParts,
+    receiver: Receiver,
+    forwarder: Forwarder,
+    payer: PayerSide,
+    fees: FeeFollower,
+    entry: NextEntry,
 ) -> None:
     """Complete an entry that has the steps for which jobs wait."""
     if wallet.wants_upgrade and entry.state.rules < PAYMENT_RULES:
@@ -50,16 +56,20 @@ def fill(
         if entry.steps or facts or wallet.preimages.is_overdue:
             entry.add_each(wallet.preimages.steps(entry.state))
         entry.add_each(facts)
+        forwarded = forwarder.advance(entry, usable)
         receiver.decide(entry)
-        outgoing += payer.fill(entry, usable)
+        forwarder.start(entry)
+        outgoing += *payer.fill(entry, usable), *forwarded
     signable += [
         wallet.channels[key] for key in dict.fromkeys(it.channel for it in outgoing) if key not in due
     ]
     # If the entry cannot hold every `sign`, the channels that have waited longest get theirs.
     for hosted in sorted(signable, key=lambda each: known_channel(entry.state, each.id).signed_at):
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
-        for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds, rates.get(hosted.id)):
-            payer.dropped(htlc, refusal)
+        failures = receiver.failures(hosted.id) | forwarder.failures(known_channel(entry.state, hosted.id))
+        for htlc, refusal in _sign(hosted, entry, failures, adds, rates.get(hosted.id)):
+            if not htlc.verdicts:  # a forward is checked again for the next entry
+                payer.dropped(htlc, refusal)
     fees.note_signed(entry.state, rates)
 
 
@@ -146,8 +156,10 @@ def _with_adds(channel: Channel, bare: Sign, outgoing: Sequence[Outgoing]) -> Si
     adds = (
         Add(
             Htlc(True, htlc_id, each.msat, each.payment_hash, each.expiry, sha256(each.onion).digest()),
-            each.payment,
+            payment=None if each.verdicts else each.payment,
+            forward=each.payment if each.verdicts else None,
         )
         for htlc_id, each in enumerate(outgoing, channel.our_next_htlc_id)
     )
-    return replace(bare, updates=(*bare.updates, *adds))
+    verdicts = tuple(each.verdicts for each in outgoing if each.verdicts)
+    return replace(bare, updates=(*bare.updates, *adds), verdicts=verdicts)

@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.payments import AskNeeds, AskPayments, A
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import Channel, State
-from lightning.log.steps import CertifiedEntry
+from lightning.log.steps import CertifiedEntry, Verdict
 from lightning.terms import Htlc
 from lightning.values import Refusal
 
@@ -25,7 +25,7 @@ Usable = Callable[[], Sequence[Channel]]
 
 @dataclass(frozen=True, slots=True)
 class Outgoing:
-    """An HTLC to add to `channel`, as a part of the payment with the id `payment`."""
+    """An HTLC to add to `channel`, as a part of the payment with the id `payment`. With `verdicts`, of a forward."""
 
     channel: bytes
     payment: bytes
@@ -33,6 +33,7 @@ class Outgoing:
     payment_hash: bytes
     expiry: int
     onion: bytes
+    verdicts: tuple[Verdict, ...] = ()
 
 
 class PayerSide(Protocol):

@@ -13,7 +13,7 @@ from cluster.features.channels.protocol.reports import DISK_FULL, MAX_DEALERS, R
 from cluster.protocol.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
-from lightning.log.state import Bounds
+from lightning.log.state import Bounds, Forward
 from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import MAX_HTLCS, Refusal
 from lightning.views import ChannelView
@@ -56,8 +56,8 @@ class Members:
                 fact: verdict for fact, verdict in report.facts if self.is_verdict(member, fact, verdict)
             }
 
-    def is_verdict(self, member: int, fact: Fact, verdict: Verdict) -> bool:
-        """Return True if `verdict` is this member's valid statement of the fact."""
+    def is_verdict(self, member: int, fact: Fact | Forward, verdict: Verdict) -> bool:
+        """Return True if `verdict` is this member's valid statement of a fact, or its approval of a forward."""
         try:
             check_verdict(self._group, fact, verdict)
         except Refusal:

@@ -8,6 +8,7 @@ from cluster.features.channels.host import filling
 from cluster.features.channels.host.bookings import Bookings
 from cluster.features.channels.host.earnings import Earnings
 from cluster.features.channels.host.fee_following import FeeFollower
+from cluster.features.channels.host.forwarder import Forwarder
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import PayerSide
@@ -45,6 +46,7 @@ from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import State
 from lightning.log.steps import CertifiedEntry
+from lightning.terms import Htlc
 
 REFILL_MS = 1_000
 """How often steps are looked for while the log rests, since time and members' reports can make some due."""
@@ -62,6 +64,7 @@ class Money:
         self.bookings = Bookings(wallet, self.invoices)
         self._unstored = Unstored(wallet, self.hints)
         self._receiver = Receiver(wallet, self.invoices, self._unstored)
+        self.forwarder = Forwarder(wallet, self.hints, self._receiver)
         self._fees = FeeFollower(wallet)
         self.settlements, self.earnings = Settlements(wallet), Earnings(wallet)
         self._returns = Returns(wallet)
@@ -71,13 +74,14 @@ class Money:
         """The answers with new invoices that wait for the roll call."""
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
-        wallet.on_failed = payer.failed
+        wallet.on_failed = self._failed
         wallet.admits = Probes(wallet, self._receiver).admits
 
     @property
     def is_busy(self) -> bool:
         """True while something waits for members or a short timer."""
-        return self._wallet.opener.is_busy or self.payer.is_busy or bool(self._held or self._returns.jobs)
+        is_asking = self._wallet.opener.is_busy or self.forwarder.is_busy
+        return is_asking or self.payer.is_busy or bool(self._held or self._returns.jobs)
 
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
@@ -132,6 +136,7 @@ class Money:
         with self.invoices.stored_together(), self.invoices.receipts.stored_together():
             self._wallet.opener.run(now_ms)
         self._returns.run()
+        self.forwarder.run(now_ms)
         return self.payer.run(now_ms)
 
     def end_turn(self) -> None:
@@ -179,7 +184,11 @@ class Money:
         return records.is_upgrading
 
     def _fill(self, entry: NextEntry) -> None:
-        filling.fill(self._wallet, self._receiver, self.payer, self._fees, entry)
+        filling.fill(self._wallet, self._receiver, self.forwarder, self.payer, self._fees, entry)
+
+    def _failed(self, channel_id: bytes, htlc: Htlc, reason: bytes, code: int) -> None:
+        if not self.forwarder.failed(channel_id, htlc, reason, code):
+            self.payer.failed(channel_id, htlc, reason, code)
 
     def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
         self._wallet.onions.tidy(self._wallet.records.state)
@@ -190,6 +199,7 @@ class Money:
         last, missed = self.earnings.with_late_preimages(before, proof), self.earnings.missed(before)
         self.settlements.follow(last, proof, missed)
         self.earnings.follow(last, proof, missed)
+        self.forwarder.certified(before)
         self.payer.certified(before, proof)
 
     def _mark_paid_before(self) -> None:

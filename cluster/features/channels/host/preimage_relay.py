@@ -36,6 +36,7 @@ class PreimageRelay:
         if now_ms < self._look_at_ms:
             return None
         self._relay_secrets()
+        self._relay_forwards()
         lacking = {each.invoice for each in self._parts.records.state.accepted if each.preimage is None}
         late, self._lacking, self._look_at_ms = lacking & self._lacking, lacking, now_ms + PATIENCE_MS
         return partial(self._relay, sorted(late, key=lambda invoice: invoice.payment_hash)) if late else None
@@ -47,6 +48,16 @@ class PreimageRelay:
         for secret in sorted(item for item in reported if point_of_secret(item) in points):
             lacking = [member for member, report in reports.items() if secret not in report.preimages]
             parts.rounds.tell(lacking, ShowPreimage(secret))
+
+    def _relay_forwards(self) -> None:
+        """Pass on what the peer or one member's chain has shown, since a claim needs only t members, and the log w."""
+        parts, reports = self._parts, self._parts.members.reports()
+        if hashes := {it.forward.payment_hash for it in parts.records.state.forwards if not it.preimage}:
+            known = {item for report in reports.values() for item in report.preimages}
+            known.update(parts.preimages.unlogged.values() if parts.preimages.is_overdue else ())
+            for preimage in sorted(item for item in known if hash_of(item) in hashes):
+                lacking = [member for member, report in reports.items() if preimage not in report.preimages]
+                parts.rounds.tell(lacking, ShowPreimage(preimage))
 
     def _relay(self, invoices: Sequence[InvoiceLock]) -> Job[None]:
         parts = self._parts

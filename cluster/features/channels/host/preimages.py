@@ -25,9 +25,10 @@ _KEY = b"unlogged"
 
 
 def lacking_preimage(state: State) -> set[bytes]:
-    """Return the hashes of the approved payments and accepted invoices whose preimage is not in a state."""
+    """Return the hashes of the approved payments, forwards and accepted invoices whose preimage is not in a state."""
     paying = (held.payment.payment_hash for held in state.payments if held.is_approved and not held.preimage)
-    return {*paying, *(each.invoice.payment_hash for each in state.accepted if not each.preimage)}
+    passed = (held.forward.payment_hash for held in state.forwards if held.awaits_preimage)
+    return {*paying, *passed, *(each.invoice.payment_hash for each in state.accepted if not each.preimage)}
 
 
 class Preimages:
@@ -58,10 +59,13 @@ class Preimages:
         """True if a preimage has waited so long that it is worth an entry."""
         return bool(self.unlogged) and self._context.now_ms >= self._enter_at_ms
 
-    def of_invoice(self, payment_hash: bytes) -> bytes | None:
-        """Return the preimage of an accepted invoice, if it is known."""
+    def to_settle(self, payment_hash: bytes) -> bytes | None:
+        """Return the preimage of an accepted invoice or a forward, if it is known."""
         if (preimage := self.unlogged.get(payment_hash)) is not None:
             return preimage
+        for held in self._records.state.forwards:
+            if held.preimage and held.forward.payment_hash == payment_hash:
+                return held.preimage
         accepted = self._records.state.accepted_for(payment_hash)
         return None if accepted is None else accepted.preimage
 

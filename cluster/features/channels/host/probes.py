@@ -12,6 +12,7 @@ from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.updates import Removal
 from lightning.log import queries
+from lightning.log.forward_queries import waiting_for
 from lightning.log.receiving import accepted_ids
 from lightning.log.state import Add, Channel, Fail, SetFee, Settle, State
 
@@ -89,13 +90,16 @@ class Probes:
             self._settled_at[channel.id] = channel.signed_at
         yield from _our_updates(channel)
         yield from (("ended", htlc_id) for htlc_id in _ended_ids(channel, talk))
-        # All invoices are one reason until one is paid, since a peer may get any number of them for nothing.
+        # All invoices and forwards are one reason until one is paid, since a peer has any number for nothing.
         if any(self._receiver.expected(hosted)):
             yield "invoice", self._settled_at.get(channel.id, 0)
         yield from (("accepted", htlc_id) for htlc_id in accepted_ids(state, channel.id))
+        yield from (("accepted", key) for key, it in state.forwards_from(channel.id).items() if it.preimage)
         # Otherwise we can add HTLCs during the wait, and those end it.
         if not queries.may_sign(channel) and queries.spendable_msat(channel):
             yield from (("payment", payment_id) for payment_id in _unsent_ids(state))
+            if waiting_for(state, channel.id):
+                yield "forward", channel.signed_at
         if hosted.is_ending:
             yield "close", int(hosted.note.is_shut_down)
 

@@ -1,5 +1,6 @@
 """Decides on the peers' irrevocable HTLCs: accepts those that pay an invoice, holds parts for a while, fails the rest.
 
+Those for another node are left to the forwarder.
 A decision is final only in the log, so one that a restart loses is made again.
 """
 
@@ -25,7 +26,7 @@ from lightning.log.tags import Tag
 from lightning.log.validator import known_channel
 from lightning.onion.codes import Code
 from lightning.onion.failures import seal_failure, unknown_payment
-from lightning.onion.receiving import Arrived, peel_add
+from lightning.onion.receiving import Arrived, Onward, peel_add
 from lightning.terms import Htlc
 from lightning.values import MAX_HTLCS
 from lightning.wire import messages as wire
@@ -52,6 +53,18 @@ class Failure(NamedTuple):
     code: int = 0
 
 
+LOST_ONION = Failure(code=queries.INVALID_ONION_KEY)
+
+
+class Passing(NamedTuple):
+    """An incoming HTLC whose onion asks us to forward it."""
+
+    key: _Key
+    htlc: Htlc
+    onward: Onward
+    since_ms: int
+
+
 class _Part(NamedTuple):
     key: _Key
     htlc: Htlc
@@ -63,7 +76,7 @@ def _payment_of(part: _Part) -> _Payment:
     return part.htlc.payment_hash, part.arrived.payment_secret, part.arrived.total_msat, part.arrived.metadata
 
 
-def _payments(found: Iterable[_Part | Failure]) -> list[list[_Part]]:
+def _payments(found: Iterable[_Part | Passing | Failure]) -> list[list[_Part]]:
     """Group the parts. A stranger's HTLC with an invoice's hash lacks its secret, and so spoils no payment."""
     payments: dict[_Payment, list[_Part]] = {}
     for part in found:
@@ -81,15 +94,30 @@ class Receiver:
 
     def __init__(self, wallet: WalletParts, invoices: Invoices, unstored: Unstored) -> None:
         self._wallet, self._invoices, self._unstored = wallet, invoices, unstored
-        self._open: dict[_Key, _Part | Failure] = {}
+        self._open: dict[_Key, _Part | Passing | Failure] = {}
         self._warned_at_tip = 0
-        self._peeled: dict[bytes, dict[Htlc, _Part | None]] = {}
-        """By channel, what `_coming` last found. None stands for an HTLC that pays no invoice."""
+        self._peeled: dict[bytes, dict[Htlc, _Part | Passing | None]] = {}
+        """By channel, what `_coming` last found. None stands for an HTLC that must fail."""
 
     def failures(self, channel_id: bytes) -> dict[int, Failure]:
         """Return, by HTLC id, what the last `decide` wants a channel's next `sign` to fail."""
         found = self._open.items()
         return {key[1]: each for key, each in found if key[0] == channel_id and isinstance(each, Failure)}
+
+    def passing(self) -> list[Passing]:
+        """Return the undecided HTLCs for other nodes that the last `decide` found, oldest first."""
+        return sorted(
+            (it for it in self._open.values() if isinstance(it, Passing)), key=lambda it: it.since_ms
+        )
+
+    def fail(self, passing: Passing, failure: Failure) -> None:
+        """Have the channel's next `sign` fail an HTLC that is not forwarded."""
+        self._open[passing.key] = failure
+
+    def reread(self, channel_id: bytes, htlc: Htlc) -> Passing | None:
+        """Return the incoming HTLC of a forward, whatever the policies say now, or None if its onion is lost."""
+        found = self._read(channel_id, htlc, is_forward=True)
+        return found if isinstance(found, Passing) else None
 
     def decide(self, entry: NextEntry) -> None:
         """Add an `accept` to the entry for each invoice that is paid in full, and choose the HTLCs to fail."""
@@ -128,10 +156,13 @@ class Receiver:
         self._invoices.keep(filter(None, (self._described(parts[0]) for parts in paying.values())))
 
     def expected(self, hosted: Hosted) -> Iterator[bytes]:
-        """Yield the hashes of the invoices that we would accept, were the channel's new HTLCs irrevocable."""
+        """Yield the hashes that we would accept or might forward, were the channel's new HTLCs irrevocable."""
         for parts in _payments(self._coming(hosted)):
             if self._would_accept(parts if _is_whole(parts) else self._all_parts(_payment_of(parts[0]))):
                 yield parts[0].htlc.payment_hash
+        yield from (
+            it.htlc.payment_hash for it in self._peeled.get(hosted.id, {}).values() if isinstance(it, Passing)
+        )
 
     def _coming(self, hosted: Hosted) -> list[_Part]:
         """Return the parts for invoices among a channel's HTLCs that are unread, unsigned or still revocable."""
@@ -142,13 +173,17 @@ class Receiver:
         adds = {htlc_of(add): add for add in (*talk.adds, *unread)[:MAX_HTLCS]}
         logged = (update.htlc for update in (*channel.returned, *channel.taken) if isinstance(update, Add))
         peeled = self._peeled[hosted.id] = {
-            htlc: known[htlc] if htlc in known else self._invoice_part(hosted.id, htlc, adds.get(htlc))
+            htlc: known[htlc] if htlc in known else self._of_use(hosted.id, htlc, adds.get(htlc))
             for htlc in (*logged, *adds)
         }
-        return [part for part in peeled.values() if part is not None]
+        return [part for part in peeled.values() if isinstance(part, _Part)]
 
-    def _invoice_part(self, channel_id: bytes, htlc: Htlc, add: wire.UpdateAddHtlc | None) -> _Part | None:
+    def _of_use(
+        self, channel_id: bytes, htlc: Htlc, add: wire.UpdateAddHtlc | None
+    ) -> _Part | Passing | None:
         part = self._read(channel_id, htlc, add)
+        if isinstance(part, Passing):
+            return part
         return part if isinstance(part, _Part) and self._payable(self._wallet.records.state, part) else None
 
     def _all_parts(self, payment: _Payment) -> list[_Part]:
@@ -174,11 +209,21 @@ class Receiver:
             msat <= capacity.dust_cap_msat(known_channel(state, key)) for key, msat in dust_msat.items()
         )
 
-    def _read(self, channel_id: bytes, htlc: Htlc, add: wire.UpdateAddHtlc | None = None) -> _Part | Failure:
+    def _read(
+        self,
+        channel_id: bytes,
+        htlc: Htlc,
+        add: wire.UpdateAddHtlc | None = None,
+        *,
+        is_forward: bool = False,
+    ) -> _Part | Passing | Failure:
         context, add = self._wallet.context, add or self._wallet.onions.add_of(channel_id, htlc)
         if add is None or context.key is None:
-            return Failure(code=queries.INVALID_ONION_KEY)
-        match peel_add(context.key, add):
+            return LOST_ONION
+        forwards = is_forward or any(it.forward_terms for it in self._wallet.members.reports().values())
+        match peel_add(context.key, add, forwards=forwards):
+            case Onward() as onward:
+                return Passing((channel_id, htlc.id), htlc, onward, context.now_ms)
             case Arrived() as arrived:
                 return _Part((channel_id, htlc.id), htlc, arrived, context.now_ms)
             case wire.UpdateFailHtlc(reason=reason):

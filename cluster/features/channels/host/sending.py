@@ -138,8 +138,8 @@ def _updates(hosted: Hosted, channel: Channel, wire_id: bytes) -> Job[list[Messa
 
 def _preimage(hosted: Hosted, htlc: Htlc) -> Job[bytes]:
     wallet = hosted.wallet
-    yield from wallet.context.wait(lambda: wallet.preimages.of_invoice(htlc.payment_hash), ROUND_MS)
-    if (preimage := wallet.preimages.of_invoice(htlc.payment_hash)) is None:
+    yield from wallet.context.wait(lambda: wallet.preimages.to_settle(htlc.payment_hash), ROUND_MS)
+    if (preimage := wallet.preimages.to_settle(htlc.payment_hash)) is None:
         silence = Refusal(Trouble.MEMBERS_ASLEEP, "members have not opened the preimage of a paid invoice")
         raise wallet.opener.trouble or silence
     return preimage

@@ -54,6 +54,7 @@ class Trouble(StrEnum):
     UNKNOWN_INVOICE = "invoice-unknown"
     FEE_CAP = "channel-fee-cap"
     """The peer's commitment would pay a fee that members do not sign."""
+    NOT_FORWARDED = "forward-refused"
     ENTRY_FULL = "channel-entry-full"
     MEMBERS_ASLEEP = "members-asleep"
     DISK_LOW = "channel-disk-low"

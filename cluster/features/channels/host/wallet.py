@@ -96,7 +96,7 @@ class HostedWallet:
         self._trials = Trials(self.parts)
         self.inviter = Inviter(self.parts)
         self.payer, self.fetcher = Payer(self.parts), InvoiceFetcher(self.parts)
-        self.parts.would_pay = self.payer.has_approved
+        self.parts.would_pay = lambda: self.payer.has_approved() or self.money.forwarder.would_add()
         self.money = Money(self.parts, self.payer)
         self.accounts = Accounts(self.parts, self._channels, self.money.hints)
         self.succession = Succession(self.parts)
