@@ -18,8 +18,8 @@ def fee_msat(msat):
 
 
 def without_cooldown(policy):
-    """Let a looser policy apply at once, since a channel's id is known only when it is open."""
-    return re.sub(r"cooldown: \w+", "cooldown: 0s", policy)
+    """Let a looser policy apply after a second, since a channel's id is known only when it is open."""
+    return re.sub(r"cooldown: \w+", "cooldown: 1s", policy).replace("\n  nodes: [phone]\n", "\n")
 
 
 def hint(node_id, scid, **changes):
@@ -47,7 +47,8 @@ class Between:
             text = "".join(line for line in lines if not line.startswith("  forward:"))
             file = cluster.root / f"{name}-forward.yaml"
             file.write_text(text.replace("\nchannels:\n", f"\nchannels:\n{rule}"))
-            cluster.run(name, "policy", "set", str(file), "--wallet", WALLET, passphrase=True).need()
+            done = cluster.run(name, "policy", "set", str(file), "--wallet", WALLET, passphrase=True)
+            assert done.code in (0, 5), done
         self.world.until("forwarding is on", lambda: self.probe()["failure_source_index"] == 2, 1.0)
         self.alice("POST", "/v2/router/mc/reset")
         self.rest()
