@@ -115,6 +115,7 @@ class ChannelHealth(Struct, frozen=True):
     abilities: tuple[ChannelFigures, ...] = ()
     recent: tuple[ChannelFinding, ...] = ()
     forwards_msat: tuple[int, ...] = ()  # of each open forward
+    refused_forwards: tuple[tuple[str, int], ...] = ()  # by tag
 
 
 class LoopDebts(Struct, frozen=True):

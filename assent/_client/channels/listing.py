@@ -41,6 +41,7 @@ from lightning.log.state import Channel as CertifiedChannel
 from lightning.log.state import Forwarding, Stage
 from lightning.values import Refusal, decode
 from lightning.views import ChannelView
+from policy.profile.wording import utc_date
 
 __all__ = [
     "BookInfo",
@@ -103,6 +104,7 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     warnings: tuple[ChannelWarning, ...] = ()
     graph_loading: Loading | None = None
     offers: Offers = Offers()
+    last_refused_forward: str = ""
 
 
 def verified(wallet: Wallet, status: Status) -> Status:
@@ -166,7 +168,14 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         receivable_msat=totals.receivable_msat,
         warnings=totals.warnings,
         offers=offers_of(status),
+        last_refused_forward=_last_refusal(status),
     )
+
+
+def _last_refusal(status: Status) -> str:
+    if (refused := status.refused_forwards) is None:
+        return ""
+    return f"{utc_date(1_000 * refused.at_s)}  {one_line(refused.last.reason)} ({refused.last.tag})"
 
 
 def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:

@@ -115,6 +115,9 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
             "The largest payment that it can receive now.", ("wallet", "channel")
         ),
         "channel_stuck_seconds": Metric("For how long it has been hindered, or 0.", ("wallet", "channel")),
+        "channel_forwards_refused_total": Metric(
+            "Forwards refused since the host started.", ("wallet", "tag")
+        ),
     },
     "Wallet services": {
         # All but `wallet_followed` come from the client's files, also while the service is stopped.

@@ -34,6 +34,8 @@ def channel_samples(health: ChannelHealth) -> Iterator[Sample]:
         yield Sample("channel_member_up", bool(member.is_awake and not member.trouble), (wallet, member.name))
     for code, severity in dict.fromkeys((it.code, it.severity) for it in health.findings):
         yield Sample("channel_finding", 1, (wallet, code, severity))
+    for tag, refused in health.refused_forwards:
+        yield Sample("channel_forwards_refused_total", refused, (wallet, tag))
     for ability in health.abilities:
         labels = wallet, ability.channel[:12]
         yield Sample("channel_ready", ability.condition == "ready", labels)

@@ -68,6 +68,8 @@ def _node_lines(listing: ChannelList) -> Iterator[str]:
 
 
 def _declined_lines(listing: ChannelList) -> Iterator[str]:
+    if listing.last_refused_forward:
+        yield f"\n{listing.last_refused_forward}"
     if listing.offers.declined:
         yield "\ndeclined offers:"
     for offer in listing.offers.declined:

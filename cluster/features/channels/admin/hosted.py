@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.coordinator.coordinator import Coordinator
 from cluster.features.channels.admin.stuck import with_abilities
@@ -19,4 +21,5 @@ def hosted_health(coordinator: Coordinator) -> Iterator[ChannelHealth]:
         if wallet.accounts.is_following:
             name = coordinator.keygen.wallets[wallet_id].charter.name
             group, status = wallet.parts.group, wallet.accounts.status()
+            status = replace(status, refused_forwards=wallet.money.refused_forwards())
             yield with_abilities(ChannelHealth(name, group.t, group.w, len(status.state.channels)), status)

@@ -50,6 +50,7 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
         ),
         findings=tuple(sorted(findings, key=lambda finding: SEVERITIES.index(finding.severity))),
         recent=tuple(recent),
+        refused_forwards=tuple(status.refused_forwards.counts.items()) if status.refused_forwards else (),
     )
 
 

@@ -43,6 +43,7 @@ from cluster.features.channels.protocol.payments import (
     UseHint,
 )
 from cluster.features.channels.protocol.reports import Report
+from cluster.features.channels.protocol.requests import RefusedForwards
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import State
 from lightning.log.steps import CertifiedEntry
@@ -115,6 +116,12 @@ class Money:
             return self._send_held()
         send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
         return None
+
+    def refused_forwards(self) -> RefusedForwards | None:
+        """Return what a status says about the forwards that were refused."""
+        if (last := self.forwarder.last_refusal) is None:
+            return None
+        return RefusedForwards(last[1], min(last[0] // 1_000, 2**32 - 1), dict(self.forwarder.refusals))
 
     def take_report(self, member: int, report: Report) -> None:
         """Take the preimages that a member has seen on the chain, and the payments whose end it has missed."""

@@ -218,6 +218,7 @@ class HostedWallet:
             acceptance=self.inviter.account(),
             settlements=self.money.settlements.shown(),
             forwards=self.money.earnings.account(),
+            refused_forwards=self.money.refused_forwards(),
         )
         end = self.money.invoices.receipts.end(message.header.sender)
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses, receipts_end=end)

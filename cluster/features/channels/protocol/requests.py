@@ -190,6 +190,14 @@ class HostedChannel(Value, frozen=True):
     close: Annotated[CloseProgress | None, SINCE_14] = None
 
 
+class RefusedForwards(Value, frozen=True):
+    """The last forward that the host has refused, with its Unix time, and how many by tag since it started."""
+
+    last: Refused
+    at_s: U32
+    counts: Annotated[dict[Annotated[str, Meta(pattern=r"^[a-z0-9-]{1,64}\Z")], U63], Meta(max_length=32)]
+
+
 class Status(Value, frozen=True):
     """The payload of `Kind.CHANNEL_STATUS`. A client trusts only `state`, after verifying `certificate`.
 
@@ -230,5 +238,6 @@ class Status(Value, frozen=True):
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
     forwards: Annotated[ForwardAccount | None, SINCE_14] = None
     """Set if the wallet may forward, or has done so."""
+    refused_forwards: Annotated[RefusedForwards | None, SINCE_14] = None
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
