@@ -81,7 +81,9 @@ class Unstored:
             each.logged for each in self._wallet.channels.values() if each.logged and not each.is_ending
         )
         if msat > (most := sum(map(queries.receivable_msat, staying))):
-            reason = f"the channels can receive {most:,} msat, and not {msat:,}; get more inbound capacity"
+            reason = (
+                f"the channels can receive {most:,} msat, and not {msat:,}; try `assent channel loop-out`"
+            )
             raise Refusal(PayTrouble.NO_CAPACITY, reason)
         return self._hints.paths(self._hints.choose(msat))
 
