@@ -79,6 +79,8 @@ class Duty(Struct, frozen=True):
     locktime: int = 0
     urgent_sats: int | None = None
     """The part of `secured_sats` that the deadline puts at risk, unless that is all of it."""
+    certified_sats: int | None = None
+    """For an anchor, the incoming HTLCs that the certified state accepts or forwards. All members agree on those."""
     forwards: tuple[Forward, ...] = ()
     """The forwards whose outgoing HTLC the peer can take until this claim confirms."""
 

@@ -184,7 +184,10 @@ class Standing:
             out.htlc for out in ours.htlcs if not out.htlc.is_ours and known and known.may_be_owed(out.htlc)
         ]
         duties = _anchor_duties(self._group, self._channel, ours, incoming)
-        return [for_forwards(duty, known.outgoing if known else ()) for duty in duties]
+        if known is None:
+            return list(duties)
+        sats = sum(htlc.msat // 1000 for htlc in incoming if htlc.payment_hash in known.incoming)
+        return [for_forwards(replace(duty, certified_sats=sats), known.outgoing) for duty in duties]
 
     def _is_resolved(self) -> bool:
         if self._closing is None or self._reading is None:

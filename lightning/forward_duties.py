@@ -21,6 +21,11 @@ def undecided(state: State) -> list[Forward]:
     return [it.forward for it in state.forwards if it.stage in (ForwardStage.WAITING, ForwardStage.ADDED)]
 
 
+def passed_on(certified: State) -> list[Forward]:
+    """Return the forwards that may change claims. A host can enter and remove the others at will, without verdicts."""
+    return [it.forward for it in certified.forwards if it.stage is not ForwardStage.WAITING]
+
+
 def overdue_outgoing(state: State, tip: int) -> set[bytes]:
     """Return the outgoing channels that must exit at this height, even if no commitment has our HTLC."""
     return {it.channel for it in undecided(state) if tip >= it.expiry + FORWARD_GRACE_BLOCKS}

@@ -48,9 +48,9 @@ class Knowledge(Struct, frozen=True):
     joins_large: bool = False
     """True from version 4 of the rules, when all members know `LARGE_SATS`."""
     incoming: Container[bytes] = ()
-    """The hashes of the forwards that came through the channel."""
+    """The hashes of the certified state's accepted invoices, and of what it has passed on from the channel."""
     outgoing: Sequence[Forward] = ()
-    """The forwards through the channel to its peer that are neither settled nor gone."""
+    """The certified state's forwards with an open HTLC of ours in the channel."""
 
     def is_owed(self, htlc: Htlc | HtlcClue) -> bool:
         """Return True if the peer's HTLC is ours to claim, now or once its preimage is known."""

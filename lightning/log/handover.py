@@ -33,14 +33,14 @@ def hand_over(group: Group, state: State, step: Handover) -> State:
 
 
 def check_preimages_logged(state: State) -> None:
-    """Raise Refusal while an accepted invoice or a forward lacks its preimage.
+    """Raise Refusal while an accepted invoice or a forward that can still be claimed lacks its preimage.
 
     The payer may have it from old openings, and the new members could be too late to make openings of their own.
     The preimage of a forward may be in an uncertified entry that only old members have seen.
     """
     if any(accepted.preimage is None for accepted in state.accepted):
         raise Refusal(Tag.LOG_STEP, "an accepted HTLC lacks its preimage in the log")
-    if any(held.preimage is None for held in state.forwards):
+    if any(held.preimage is None and state.channel(held.forward.incoming.channel) for held in state.forwards):
         raise Refusal(Tag.LOG_STEP, "a forwarded payment has neither succeeded nor failed yet")
 
 

@@ -113,3 +113,19 @@ def test_only_a_forward_that_may_be_approved_binds_coins_even_after_both_channel
         assert not world.may_spend_last_coin()
     world.tell(world.everyone)
     assert world.may_spend_last_coin()
+
+
+@pytest.mark.parametrize(("t", "tag"), [(2, tags.NO_ROUTING), (3, None)])
+def test_nothing_is_forwarded_where_one_quorum_can_exit_without_the_other_knowing(t, tag):
+    world = Forwarders(t, 4)
+    assert world.tag(world.start()) == tag
+
+
+def test_a_member_that_stops_verifying_witnesses_after_its_verdict_warns_its_owner():
+    world = Forwarders()
+    assert world.tag(world.start()) is None
+    for witnesses, counts in ((False, [1, 0, 0]), (True, [0, 0, 0])):
+        world.see(witnesses=witnesses)
+        for member in world.members:
+            member.report()
+        assert [len(member.member.warnings) for member in world.members] == counts

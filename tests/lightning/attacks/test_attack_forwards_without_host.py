@@ -1,6 +1,8 @@
 """The host keeps a forward's verdicts, its entries or its preimage to itself, and leaves the members alone."""
 
 import pytest
+from worlds.channel_fellows import DUTY_MS
+from worlds.channel_log import tag_of
 from worlds.channel_returns import roll_back
 from worlds.forwards_on_chain import ForwardNodes
 
@@ -9,7 +11,8 @@ from cluster.features.channels.signer import outlook
 from cluster.features.channels.signer.exchange import Exchange
 from cluster.features.channels.signer.known_preimages import KnownPreimages
 from lightning.log.receiving import EXIT_BLOCKS
-from lightning.log.steps import FactKind, Preimage, Unforward
+from lightning.log.steps import FactKind, Preimage, Rename, Unforward
+from lightning.log.tags import Tag
 
 pytestmark = pytest.mark.slow
 
@@ -134,3 +137,15 @@ def test_a_forward_that_goes_well_stores_its_preimage_only_in_the_log():
     world.answer_upstream()
     world.nodes.mine_to(forward.incoming.expiry)
     assert (claiming.has_preimage(forward.payment_hash), claiming.overdue()) == (False, set())
+
+
+def test_kept_verdicts_get_no_signature_while_the_exit_is_kept_from_confirming():
+    world = ForwardNodes()
+    forward = world.start()
+    world.nodes.listen().mine_to(forward.expiry + 2)
+    assert world.nodes.run(lambda: world.nodes.blocks.mempool, ms=DUTY_MS)
+    restart(world, world.members[0])
+    world.commit(sign := world.signing(world.adding(forward)), Rename(forward.channel, world.named()))
+    assert tag_of(world.deliver, sign) == Tag.NOT_CLOSED
+    world.commit(world.peer.revoke())  # a hostile peer needs no signature for that
+    assert tag_of(world.take) == Tag.NOT_CLOSED

@@ -147,6 +147,8 @@ def test_members_waits_until_each_forward_has_its_preimage(world):
     world.update(world.adding(forward))
     assert tag_of(world.apply, members) == Tag.LOG_STEP
     assert world.apply(preimage, members).forwards
+    # A timeout that cannot pay its fee must not keep the old members once nothing can be claimed.
+    assert world.apply(world.up().seen(FactKind.CLOSED), world.seen(FactKind.RESOLVED), members).forwards
 
 
 def test_heads_hashes_and_differences_hold_the_forwards(world):

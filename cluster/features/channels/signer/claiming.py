@@ -35,8 +35,9 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import CoinDoubts, Held
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
-from lightning.forward_duties import undecided
+from lightning.forward_duties import passed_on
 from lightning.htlc_duties import Knowledge
+from lightning.log.forwarding import open_in
 from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Channel
 from lightning.revocation import STATE_OLD, is_revoked
 from lightning.sightings import Sight, watch_of
@@ -330,14 +331,13 @@ class Claiming:
         # A coordinator of release 10 could not read the claims, not even the others.
         if self._membership.newest.rules < PAYMENT_RULES:
             return None
-        states = self._membership.possible
+        states, certified = self._membership.possible, self._membership.state
         accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
-        came = {
-            it.forward.payment_hash for state in states for it in state.forwards_from(channel_id).values()
-        }
-        sent = dict.fromkeys(it for state in states for it in undecided(state) if it.channel == channel_id)
-        past, joins_large = partial(self.past.of, channel_id), self._membership.state.rules >= ISOLATION_RULES
-        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large, came, tuple(sent))
+        came = {it.payment_hash for it in passed_on(certified) if it.incoming.channel == channel_id}
+        came.update(each.invoice.payment_hash for each in certified.accepted)
+        sent = tuple(held.forward for held in open_in(certified, channel_id).values())
+        past, joins_large = partial(self.past.of, channel_id), certified.rules >= ISOLATION_RULES
+        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large, came, sent)
 
     def _refresh(self) -> None:
         doubts = CoinDoubts(self._used_coins(), self._of_backend.refused if self._of_backend else {})

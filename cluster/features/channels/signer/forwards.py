@@ -16,14 +16,20 @@ from cluster.protocol.machine.turn import Turn
 from cluster.signer.judge.judgement import Judge
 from lightning.log.certificates import sign_verdict
 from lightning.log.closing_duty import reason_to_close
-from lightning.log.forwarding import waiting
+from lightning.log.forwarding import open_in, waiting
 from lightning.log.receiving import active_channel
 from lightning.log.state import Channel
+from lightning.log.tags import Tag
 from lightning.sightings import Sight
 from lightning.values import Refusal
 from policy.judging import channel_tags as tags
 from policy.judging.forwards import forward_violations, joint_rule, stop_violations
 from policy.profile.profile import Profile
+
+_NO_WITNESSES = (
+    "a preimage on the chain could be kept from this member; "
+    "give it Bitcoin nodes or Bitcoin Core with `assent chain use URL --node`"
+)
 
 
 class Forwards:
@@ -76,10 +82,26 @@ class Forwards:
         self._decisions.note_approved(forward, turn)
         return Judged(sign_verdict(membership.group, forward, membership.index, membership.sign))
 
+    def check_may_sign(self, channel_id: bytes) -> None:
+        """Raise Refusal for a commitment with a forward after an exit, so that kept verdicts cannot serve too late."""
+        if open_in(self._membership.state, channel_id) and self._claiming.has_commitment(channel_id):
+            raise Refusal(Tag.NOT_CLOSED, "the channel is being closed, so its forwards end on chain")
+
+    def warnings(self) -> tuple[str, ...]:
+        """Return a line for the owner if this member may have approved a forward whose preimage it could now miss."""
+        lacking = (held.forward for held in self._membership.state.forwards if held.preimage is None)
+        outlook = self._claiming.look() if any(map(self._decisions.may_have_approved, lacking)) else None
+        is_safe = outlook is None or outlook.sight.checks_witnesses
+        return () if is_safe else (f"a forward is open, and {_NO_WITNESSES}",)
+
     def _check_wallet(self) -> None:
         membership, group = self._membership, self._membership.group
         for tag, text in stop_violations(self._profile, self._judge.frozen(membership.wallet_id)):
             raise Refusal(tag, text)
+        # Some t members could exit with a commitment that settles ours, and t others would lack its preimage.
+        if 2 * group.t <= group.n:
+            reason = f"forwarding needs a threshold above half the members, and this wallet is {group.t}-of-{group.n}"
+            raise Refusal(tags.NO_ROUTING, reason)
         # The step `members` waits for forwards, so new ones could keep the old members in place.
         if group.sharings and group.sharings[-1].epoch != group.epoch:
             raise Refusal(
@@ -104,8 +126,7 @@ class Forwards:
             raise Refusal(NOT_READY, "this member has no fresh view of the chain; see `assent status`")
         needs_backend = self._membership.group.network == "mainnet"
         if not sight.checks_witnesses or (needs_backend and not self._claiming.backend_checks_witnesses):
-            reason = "a preimage on the chain could be kept from this member; give it Bitcoin nodes or Bitcoin Core"
-            raise Refusal(tags.ROUTING_WITNESSES, f"{reason} with `assent chain use URL --node`")
+            raise Refusal(tags.ROUTING_WITNESSES, _NO_WITNESSES)
         return sight
 
     def _check_channel(self, channel: Channel, sight: Sight) -> None:

@@ -195,6 +195,7 @@ class Member:
         self.stakes.tick(turn)
         membership, on_chain = self.membership, self.claiming.report(turn.now)
         warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
+        warnings += self.forwards.warnings()
         for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
         self.warnings = warnings
@@ -322,12 +323,14 @@ class Member:
             case signing_orders.AskExitNonce():
                 return self.signer.exit_nonce(order)
             case signing_orders.Draft():
+                self.forwards.check_may_sign(order.offered.channel)
                 return self.signer.draft(order)
             case orders.AskSecret():
                 return self.signer.secret(order)
             case signing_orders.AskNonces():
                 return self.signer.nonces(order, turn)
             case signing_orders.SignCommitment():
+                self.forwards.check_may_sign(order.channel)
                 return self.signer.commitment(order)
             case signing_orders.SignClose():
                 return self._sign_close(order, turn)

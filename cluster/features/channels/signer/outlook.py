@@ -14,7 +14,7 @@ from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
-from lightning.forward_duties import may_state, overdue_outgoing
+from lightning.forward_duties import may_state, overdue_outgoing, passed_on
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge, forward_rank
 from lightning.log.failing import paying_channels
@@ -234,8 +234,10 @@ class Outlook:
         """
         if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
             return 0, 0
-        if duty.deadline and not duty.locktime and duty.channel in self._expiring:
-            return 1, -(duty.urgent_sats or duty.secured_sats)
+        # A host can show a preimage or an entry to one member only, so `urgent_sats` differs between them.
+        sats = duty.secured_sats if duty.certified_sats is None else duty.certified_sats
+        if sats and duty.deadline and not duty.locktime and duty.channel in self._expiring:
+            return 1, -sats - sum(it.msat // 1000 for it in duty.forwards)
         if rank := forward_rank(duty, self.sight.tip):
             return 1 if rank[-1] - self.sight.tip <= URGENT_BLOCKS else 2, *rank
         if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
@@ -251,7 +253,7 @@ class Outlook:
         state, tip = self._membership.state, self.sight.tip
         # All members must use one order, or each would refuse the others' coins.
         deadlines = deadlines_of(state.accepted) if state.rules >= ISOLATION_RULES else set()
-        deadlines.update((it.forward.incoming.channel, it.forward.incoming.expiry) for it in state.forwards)
+        deadlines.update((it.incoming.channel, it.incoming.expiry) for it in passed_on(state))
         return {channel for channel, expiry in deadlines if 0 < expiry - tip <= EXIT_BLOCKS}
 
     @cached_property
