@@ -66,7 +66,7 @@ def at_home(home, command, monkeypatch):
 @pytest.mark.parametrize("shown", [channel, *channel.commands.values()], ids=lambda shown: shown.name)
 def test_every_help_page_says_what_stays_trusted(shown):
     text = " ".join(shown.get_help(click.Context(shown)).split())
-    for words in ("do not forward", "dealer of a book while it deals", "no outsider has reviewed"):
+    for words in ("forward only if", "dealer of a book while it deals", "no outsider has reviewed"):
         assert words in text
 
 
