@@ -20,12 +20,11 @@ from msgspec import Struct
 
 from assent._control import Process, Signer
 from cluster.admin import member_requests, replies, reports, requests, status_replies
-from cluster.admin.channel_replies import HostApproved, LoopDebts, MemberChannel
+from cluster.admin.channel_replies import HostApproved, MemberChannel
 from cluster.admin.channel_requests import (
     ApproveChannels,
     ApproveExit,
     ApproveHost,
-    ForgiveDebts,
     GetMemberNeeds,
     MemberNeeds,
     UseSettings,
@@ -137,10 +136,6 @@ class Node(Process):
     def approve_host(self, wallet: str, host: str, signer: Signer) -> HostApproved:
         """Approve the coordinator that a client has named as a channel wallet's host. It takes t members' approvals."""
         return self._call_as_owner(ApproveHost(wallet, host), signer)
-
-    def forgive_debts(self, wallet: str, owed_sats: int, signer: Signer) -> LoopDebts:
-        """Let this node lend for loop outs again without proof of return. `owed_sats` comes from its status."""
-        return self._call_as_owner(ForgiveDebts(wallet, owed_sats), signer)
 
     def member_needs(self, subject_id: str) -> MemberNeeds:
         """Return what the owner has to choose before approving a proposed channel wallet."""

@@ -32,6 +32,8 @@ channels:
     fee: 2_000sat                # the provider, routing and mining may cost this,
     fee_share: 1%                # plus this share of the invoice
     fees: {window: 30d, sum: 50_000sat}   # what all loop outs may cost
+    # started_by: [laptop]       # without this, every client that no deny rule stops; tiers do not count
+    # forgiven: 2027-01-31 14:00 UTC   # gives up older debts; a new or restored member lends nothing without it
 
 limits:
   amount: {sent: unlimited}

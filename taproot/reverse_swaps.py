@@ -28,6 +28,8 @@ def reverse_lockup(terms: LoopTerms, payment_hash: bytes) -> Lockup:
         provider, ours = Point.from_bytes(terms.provider_key), Point.from_bytes(terms.claim_key)
     except ValueError:
         raise NotProven("loop-terms", "a public key of the loop out is invalid") from None
+    if provider.xonly() == ours.xonly():  # only then could a swap out of this wallet have the same output
+        raise NotProven("loop-terms", "the two keys of the loop out are the same")
     refund = b"\x20" + provider.xonly() + b"\xad" + push_number(terms.timeout) + b"\xb1"
     claim = claim_script(payment_hash, ours, is_sized=True)
     return lockup_with(KeyAggregate.of([provider, ours]).point, claim, refund)

@@ -13,6 +13,7 @@ from assent._client.payment_state.channel_accounts import revert_removed_closes
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
+from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upgrade import migrate_old_tables, restore_old_requests
@@ -201,6 +202,7 @@ class SyncedWallet:
         party = self.ledger.party
         lane = Lane() if party is None else Lane.of(party.need_roster(), party.part.identity)
         first = lane.first(max(self.known.used[1], self.ledger.used.next_change, self.book.next_index(1)))
+        taken = {*taken, *(loop.address_index for loop in open_loops(self.book))}
         indexes = range(first, first + _MAX_SKIPPED_CHANGE, lane.count)
         return next((i for i in indexes if i not in state.change_indexes and i not in taken), first)
 

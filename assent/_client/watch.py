@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 from assent._client.events import BackendLost
 from assent._client.payment_state.event_log import EventLog, WalletEvent
-from assent._client.payment_state.loop_outs import claim_txids
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.io.walletdb.events import Events
 from cluster.io.walletdb.incoming import MempoolWatcher
@@ -98,10 +97,7 @@ def _with_addresses(
     wallet: SyncedWallet, entries: Iterable[tuple[int, dict[str, object]]]
 ) -> Iterator[Activity]:
     labels, public = wallet.labels.of("addr"), wallet.known.wallet.public
-    claims = {txid[::-1].hex() for txid in claim_txids(wallet.book)}
     for cursor, details in entries:
-        if details["txid"] in claims:  # the coins of a loop out are no deposit
-            continue
         if "address_index" in details:
             address = public.address(WalletPath(0, int(str(details["address_index"]))))
             details |= {"address": address, "label": labels.get(address, "")}

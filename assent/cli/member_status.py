@@ -39,7 +39,7 @@ def health_lines(health: ChannelHealth) -> list[str]:
 
 def _debts_line(debts: LoopDebts) -> str:
     if debts.is_incomplete:
-        return "LENDS NOTHING for loop outs, since it cannot know what they owe; see `assent channel forgive --help`"
+        return "LENDS NOTHING for loop outs, whose debts it cannot know; see `assent policy explain policy-loop-open`"
     return (
         f"loop outs owe {sats(debts.owed_sats)}; this node lends {sats(debts.open_left_sats)} more, "
         f"at a cost of up to {sats(debts.fees_left_sats)}"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.admin.channel_replies import HostApproved, LoopDebts, MemberChannel
-from cluster.admin.request_fields import Flag, Id, Sats, Text
+from cluster.admin.channel_replies import HostApproved, MemberChannel
+from cluster.admin.request_fields import Flag, Id, Text
 from cluster.admin.requests import Request
 
 
@@ -23,14 +23,6 @@ class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
     needs_proof = True
     wallet: Text
     host: Text
-
-
-class ForgiveDebts(Request[LoopDebts], frozen=True, tag="forgive-debts"):
-    """Free what a wallet's loop outs owe this node, if that is still `owed_sats`."""
-
-    needs_proof = True
-    wallet: Text
-    owed_sats: Sats
 
 
 class MemberNeeds(Struct, frozen=True):

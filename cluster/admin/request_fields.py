@@ -22,7 +22,6 @@ __all__ = [
     "OptionalIndex",
     "OptionalText",
     "Payees",
-    "Sats",
     "Text",
     "id_of",
     "text_of",
@@ -68,12 +67,6 @@ def _millis(request: Json, key: str) -> int:
     return value
 
 
-def _sats(request: Json, key: str) -> int:
-    if not isinstance(value := request.get(key), int):
-        raise _invalid(key, "a number of satoshis")
-    return value
-
-
 def _flag(request: Json, key: str) -> bool:
     return request.get(key) is True
 
@@ -110,7 +103,6 @@ Hex = Annotated[bytes, _hex]
 Id = Annotated[bytes, id_of]
 Index = Annotated[int, _index]
 Millis = Annotated[int, _millis]
-Sats = Annotated[int, _sats]
 Flag = Annotated[bool, _flag]
 OptionalFlag = Annotated[bool | None, _optional_flag]
 OptionalText = Annotated[str | None, _optional_text]

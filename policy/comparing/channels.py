@@ -6,21 +6,21 @@ from collections.abc import Callable, Iterator, Sequence, Set
 from dataclasses import replace
 from typing import TypeVar
 
+from policy.comparing.layers import Layer, Layers
 from policy.profile.channels import Accept, ChannelRule, total_cap
 from policy.profile.routing import ForwardRule, LoopOutRule, forward_rules, loop_out_rules
-from taproot import Network
 
 R = TypeVar("R")
 
 
-def at_least_as_strict_on_channels(
-    new: Sequence[ChannelRule], old: Sequence[ChannelRule], network: Network
-) -> bool:
-    """Return True if the sections `new` together allow nothing that the sections `old` together refuse.
+def at_least_as_strict_on_channels(new_layers: Layers, old_layers: Layers) -> bool:
+    """Return True if the new sections together allow nothing that the old ones together refuse.
 
     No sections means no new channels. That is still not stricter than a section: the channels that exist would
     lose their limits on closing and their exit coins.
     """
+    new, old = ([it.channels for it in layers if it.channels] for layers in (new_layers, old_layers))
+    network = old_layers[0].network
     if not new or not old:
         return not new and not old
     new_cap, old_cap = total_cap(new, network), total_cap(old, network)
@@ -30,7 +30,16 @@ def at_least_as_strict_on_channels(
         _keeps(new, old, _PARTS)
         and _keeps(forward_rules(new), forward_rules(old), _FORWARD_PARTS)
         and _keeps(loop_out_rules(new), loop_out_rules(old), _LOOP_OUT_PARTS)
+        and (not loop_out_rules(new) or all(_keeps_sums(new_layers, layer) for layer in old_layers))
     )
+
+
+def _keeps_sums(new: Layers, old: Layer) -> bool:
+    """Return True if a member's part of a file's `open` and `fees` does not grow. It depends on `evil_nodes` there."""
+    if old.channels is None:
+        return True
+    rules = loop_out_rules([it.channels for it in new if it.channels and it.ground.evil >= old.ground.evil])
+    return bool(rules) and _keeps(rules, loop_out_rules([old.channels]), _LOOP_OUT_SUMS)
 
 
 def _keeps(new: Sequence[R], old: Sequence[R], parts: Sequence[Callable[[R, R], bool]]) -> bool:
@@ -64,6 +73,12 @@ def _routing_changes(
         yield from (f"forward.channels removes {each}" for each in old.channels if each not in new.channels)
         yield from (f"forward.channels adds {each}" for each in new.channels if each not in old.channels)
         old = replace(old, channels=new.channels)
+    if (
+        isinstance(old, LoopOutRule)
+        and isinstance(new, LoopOutRule)
+        and 0 < new.forgiven_ms != old.forgiven_ms
+    ):
+        yield f"loop_out.forgiven lends anew, so {new.risk()}"
     if old and new:
         yield from (f"{name}.{change}" for change in _changes(old.words(), new.words()))
     elif new:
@@ -122,9 +137,15 @@ _FORWARD_PARTS: tuple[Callable[[ForwardRule, ForwardRule], bool], ...] = (
     lambda new, old: new.fee_sats >= old.fee_sats and new.fee_share >= old.fee_share,
 )
 
+_LOOP_OUT_SUMS: tuple[Callable[[LoopOutRule, LoopOutRule], bool], ...] = (
+    lambda new, old: new.open_sats <= old.open_sats,
+    lambda new, old: new.fees_sats <= old.fees_sats and new.fees_window_ms >= old.fees_window_ms,
+)
+
 _LOOP_OUT_PARTS: tuple[Callable[[LoopOutRule, LoopOutRule], bool], ...] = (
     lambda new, old: new.providers <= old.providers,
-    lambda new, old: new.open_sats <= old.open_sats,
     lambda new, old: new.fee_sats <= old.fee_sats and new.fee_share <= old.fee_share,
-    lambda new, old: new.fees_sats <= old.fees_sats and new.fees_window_ms >= old.fees_window_ms,
+    lambda new, old: _within(new.started_by, old.started_by),
+    # An earlier time can loosen too, since one in the future forgives nothing yet.
+    lambda new, old: new.forgiven_ms in {0, old.forgiven_ms},
 )

@@ -125,14 +125,13 @@ def _swaps(new: Layers, old: Layers) -> bool:
 
 def _channels(new: Layers, old: Layers) -> bool:
     """Return True if the new policy neither enables Lightning channels nor relaxes any limit on them."""
-    mine, theirs = ([layer.channels for layer in layers if layer.channels] for layers in (new, old))
-    if mine == theirs:
+    if not any(layer.channels for layer in (*new, *old)):
         return True
     from policy.comparing.channels import (
         at_least_as_strict_on_channels,
     )  # imported late: few profiles get here
 
-    return at_least_as_strict_on_channels(mine, theirs, old[0].network)
+    return at_least_as_strict_on_channels(new, old)
 
 
 def _receive_only(new: Layers, old: Layers) -> bool:

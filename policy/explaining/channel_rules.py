@@ -148,8 +148,8 @@ AT_THE_VERDICT = {
     ),
     "policy-loop-terms": Rule(
         "A node in `loop_out.providers` signed the invoice. The output on chain has its hash, at most its amount, and "
-        "a timeout 100 blocks ahead or more.",
-        "use another provider, or add this one's node to `channels.loop_out.providers`",
+        "a timeout 100 blocks ahead or more. The client is in `started_by`, if that is set.",
+        "use another provider or client, or add this one to `channels.loop_out`",
     ),
     "policy-loop-fee": Rule(
         "A loop out's cost (provider, routing cap and mining fee) is at most `fee` plus `fee_share`, and within the "
@@ -159,13 +159,13 @@ AT_THE_VERDICT = {
     "policy-loop-open": Rule(
         "All that loop outs owe stays within the member's part of `open`, and time frees nothing. A new or restored "
         "member counts it as used, and so do all once their number or quorum has changed.",
-        "`assent status` on a member shows what it still lends; loop out less, let earlier loop outs finish, or see "
-        "`assent channel forgive --help`",
+        "`assent status` on a member shows what it still lends; loop out less, let earlier loop outs finish, or, if no "
+        "client is stolen, set `channels.loop_out.forgiven` to the present time, as in `2027-01-31 14:00 UTC`",
     ),
     "policy-loop-returned": Rule(
-        "A claim spends only the output of the loop out's terms, to one unspent coin that the member sees in the "
-        "wallet, 6 blocks deep. It serves once.",
-        "wait for the member's chain backend; if the coin is already spent, run `assent channel forgive` there",
+        "A claim spends only the output of the loop out's terms, to one unspent coin that the member sees on a "
+        "change address, 6 blocks deep. It serves once.",
+        "wait for the member's chain backend; if the coin is already spent, set `channels.loop_out.forgiven` there",
     ),
     "policy-payment-fee": Rule(
         "A payment's fee cap is at most `payments.fee` plus `payments.fee_share` of its amount.",

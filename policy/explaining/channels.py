@@ -32,6 +32,7 @@ _LOOP_OUT = (
     "It approves loop outs without asking, outside all tiers and budgets, with these providers: {providers}.",
     "It lends at most {open} until it has proof that the coins came back. A loop out may cost {fee} plus {fee_share}, "
     "and all together {fees}.",
+    "Loop outs are started by {started_by}, and it forgives {forgiven}.",
 )
 
 _KEYS = (
@@ -136,9 +137,12 @@ A renewed channel has a new id.
 | `open` | the most that is paid and not yet proven to be back on chain | required: `0.01btc` |
 | `fee`, `fee_share` | one costs at most `fee` plus `fee_share` of its invoice | required: `2_000sat`, `1%` |
 | `fees` | the budget for those costs: provider, routing cap and mining | required: `{window: 30d, sum: 50_000sat}` |
+| `started_by` | the clients that may loop out | any client |
+| `forgiven` | a time such as `2027-01-31 14:00 UTC`; once it has passed, older debts do not count | none |
 
 **A stolen client gets `open` once, and `fees` in each window.**
 A member allows (w-f)/(n-f) of both.
+A new `forgiven` lets the thief take `open` again, so it loosens a profile.
 Without `loop_out`, it judges a loop out as any other payment.
 
 """

@@ -17,8 +17,6 @@ from policy.profile.wording import duration, msats, sats
 from taproot.reverse_swaps import MIN_TIMEOUT_BLOCKS
 from taproot.spend import ChannelPayment, LoopTerms, Spend
 
-FORGIVE = "`assent channel forgive`"
-
 
 class Debts(Struct, frozen=True):
     """What a member has lent. `costs` has the age in ms and the sats of each cost."""
@@ -72,6 +70,8 @@ def _terms(case: _Case) -> Findings:
     invoice, facts = case.payment.invoice, case.facts
     if invoice.offer_id or invoice.payee not in case.rule.providers:
         yield Finding(case.rule.line, f"{invoice.payee_name} is not in `loop_out.providers`")
+    if case.rule.started_by is not None and facts.initiator not in case.rule.started_by:
+        yield Finding(case.rule.line, f"`{facts.initiator}` is not in `loop_out.started_by`")
     if 1_000 * case.terms.sats > invoice.amount_msat:  # a negative cost would refill `fees`
         yield Finding(0, f"the terms promise {sats(case.terms.sats)}, which is more than the invoice")
     if facts.chain is not None:
@@ -96,9 +96,7 @@ def _fee(case: _Case) -> Findings:
 def _open(case: _Case) -> Findings:
     debts, line = case.debts, case.rule.line
     if debts.is_incomplete:
-        yield Finding(
-            line, f"this member cannot know what earlier loop outs owe; its owner can run {FORGIVE}"
-        )
+        yield Finding(line, "this member cannot know what earlier loop outs owe; set `loop_out.forgiven`")
     elif case.terms.owed_sats > (left_sats := _open_left(case.rule, case.profile, case.facts.wallet, debts)):
         yield Finding(
             line,

@@ -74,7 +74,8 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
 def _clients(rule: ChannelRule, known: Known) -> Iterator[Remark]:
     if known.names is None:
         return
-    for key, names in (("opened_by", rule.opened_by), ("closed_by", rule.closed_by)):
+    loops = "loop_out.started_by", rule.loop_out.started_by if rule.loop_out else None
+    for key, names in (("opened_by", rule.opened_by), ("closed_by", rule.closed_by), loops):
         for name in sorted((names or frozenset()) - known.names.clients):
             text = f"the roster has no client `{name}`"
             yield Remark.warning(rule.line, f"channels.{key}", text, "use a name from `assent roster show`")

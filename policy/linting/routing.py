@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from policy.exposure.places import layers
 from policy.judging.channel_parts import can_send, with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import payments_part
@@ -91,6 +92,7 @@ def _loop_out(
     if wallet is not None:
         shape, who = with_quorum(wallet, 1), f"a member of a {wallet.t}-of-{wallet.n}"
         open_sats, fees_sats = (payments_part(whole, profile, shape) for whole in (open_sats, fees_sats))
+    yield from _skipped_tiers(profile)
     if not _providers_of(profile):
         yield ".providers", "has no provider that the base profile lists", "list the same one in both"
     if open_sats < _SMALL_LOOP_SATS:
@@ -108,6 +110,17 @@ def _loop_out(
     if (yearly_sats := rule.fees_sats * _YEAR_MS // rule.fees_window_ms) > 12 * rule.open_sats:
         text = f"lets a stolen client take {sats(yearly_sats)} a year, which is more than `open` each month"
         yield ".fees", text, "lower its `sum`, or lengthen its `window`"
+
+
+def _skipped_tiers(profile: Profile) -> Iterator[tuple[str, str, str]]:
+    is_for_all = all(rule.started_by is None for rule in loop_out_rules(profile.channel_rules))
+    for tier in (tier for layer in layers(profile) for tier in layer.tiers):
+        keys = {clause.key for clause in (*tier.clauses, *tier.unless, *tier.limits)}
+        if is_for_all and keys & {"asked_by", "asked_by_role"}:
+            text = f"is missing, so every client may loop out, whatever the tier `{tier.name}` says"
+            yield ".started_by", text, "list the clients that may"
+        elif tier.then.refuse or tier.then.freeze:
+            yield "", f"is not stopped by the tier `{tier.name}`", "write that tier as a deny rule"
 
 
 def _channels_of(profile: Profile) -> set[bytes]:
@@ -137,7 +150,7 @@ def routing_together(profiles: Mapping[str, Profile], survey: Survey) -> Iterato
                 left = len(profiles) - len(lacking)
                 yield Remark.warning(0, "set", f"{text}; it needs {w} members, and has {left}", mend)
         words = [[rule.words() for rule in rules_in(each.channel_rules)] for each in profiles.values()]
-        for name in ("channels", "open", "fee", "fee_share", "fees"):
+        for name in ("channels", "open", "fee", "fee_share", "fees", "started_by"):
             if len({frozenset(rule.get(name) for rule in own) for own in words if own}) > 1:
                 text = f"the members differ in `{key}.{name}`, so the strictest of each {w} decides"
                 yield Remark.warning(0, "set", text, mend)

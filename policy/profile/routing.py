@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from policy.profile.values import Plain
-from policy.profile.wording import duration, sats, share
+from policy.profile.wording import duration, sats, share, utc_date
 
 if TYPE_CHECKING:
     from policy.profile.channels import ChannelRule
@@ -66,7 +66,10 @@ class ForwardRule:
 
 @dataclass(frozen=True, slots=True)
 class LoopOutRule:
-    """Loop outs may owe `open_sats`. Each may cost `fee_sats` plus `fee_share` basis points, and all `fees_sats`."""
+    """Loop outs may owe `open_sats`. Each may cost `fee_sats` plus `fee_share` basis points, and all `fees_sats`.
+
+    `started_by` names the clients, or is None for any. Debts from before `forgiven_ms` end at that wall time.
+    """
 
     providers: frozenset[bytes]
     open_sats: int
@@ -74,6 +77,8 @@ class LoopOutRule:
     fee_share: int
     fees_window_ms: int
     fees_sats: int
+    started_by: frozenset[str] | None = None
+    forgiven_ms: int = 0
     line: int = field(default=0, compare=False)
 
     def most_cost_msat(self, invoice_msat: int) -> int:
@@ -88,7 +93,8 @@ class LoopOutRule:
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest."""
         costs = (self.fee_sats, self.fee_share, self.fees_window_ms, self.fees_sats)
-        return ("loop_out", tuple(sorted(self.providers)), self.open_sats, costs)
+        clients = None if self.started_by is None else tuple(sorted(self.started_by))
+        return ("loop_out", tuple(sorted(self.providers)), self.open_sats, costs, clients, self.forgiven_ms)
 
     def words(self) -> dict[str, str]:
         """Return the value of each key, as text."""
@@ -98,6 +104,8 @@ class LoopOutRule:
             "fee": sats(self.fee_sats),
             "fee_share": share(self.fee_share),
             "fees": f"{sats(self.fees_sats)} in {duration(self.fees_window_ms)}",
+            "started_by": "any client" if self.started_by is None else ", ".join(sorted(self.started_by)),
+            "forgiven": f"all debts before {utc_date(self.forgiven_ms)}" if self.forgiven_ms else "no debts",
         }
 
 

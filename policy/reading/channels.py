@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from curve import Point
 from policy.profile.channels import OUR_DELAY, PEER_DELAY, Accept, ChannelRule, Names, PaymentLimits
@@ -208,7 +209,7 @@ def _channel_id(entry: Entry) -> bytes:
 def _loop_out(node: Node | None) -> LoopOutRule | None:
     if node is None:
         return None
-    fields = Fields(node, ("providers", "open", "fee", "fee_share", "fees"))
+    fields = Fields(node, ("providers", "open", "fee", "fee_share", "fees", "started_by", "forgiven"))
     who = "list each provider as `node:` and the 66 hex digits of the node id that signs its invoices"
     providers = frozenset(_peer(item, who) for item in one_or_more(fields.need("providers", who), who))
     cost = "write what one loop out may cost as both, such as `fee: 2_000sat` and `fee_share: 1%`"
@@ -223,5 +224,18 @@ def _loop_out(node: Node | None) -> LoopOutRule | None:
         _or_zero(SHARE).read(fields.need("fee_share", cost)),
         DURATION.read(fees.need("window", budget)),
         SATS.read(fees.need("sum", budget)),
+        _names(fields.get("started_by")),
+        _time_ms(fields.get("forgiven")),
         node.line,
     )
+
+
+def _time_ms(node: Node | None) -> int:
+    if node is None:
+        return 0
+    hint = "write the present time in the form `2027-01-31 14:00 UTC`"
+    text = need_text(node, hint)
+    with suppress(ValueError):
+        if (seconds := datetime.strptime(text, "%Y-%m-%d %H:%M UTC").replace(tzinfo=UTC).timestamp()) > 0:
+            return 1_000 * int(seconds)
+    raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a time; {hint}")

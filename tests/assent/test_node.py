@@ -146,7 +146,6 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.use_addresses("vault", 1, 2, sign),
         lambda: node.thaw("", sign),
         lambda: node.approve_exit("", bytes(32), sign),
-        lambda: node.forgive_debts("channels", 5, sign),
         lambda: node.approve_host("", "spare", sign),
         lambda: node.confirm_clock(sign),
         lambda: node.confirm_date(1, sign),

@@ -97,6 +97,7 @@ def test_an_id_that_looks_like_a_number_is_read_and_survives_edits(channel):
         ("providers: [", "providers: [anyone, ", "not a node id"),
         ("open: 1_000_000sat", "open: 0sat", "loop_out.open"),
         ("fees: {window: 30d, sum: 50_000sat}", "", "loop_out.fees: is missing"),
+        ("# forgiven: 2027-01", "forgiven: 2027-02", "is not a time"),
     ],
     ids=lambda text: text[:12],
 )
@@ -121,6 +122,7 @@ def test_a_mistake_is_named(old, new, said):
         ("fee_share: 1%", "fee_share: 1.01%", "loop_out.fee_share"),
         ("window: 30d", "window: 29d", "loop_out.fees"),
         ("sum: 50_000sat", "sum: 50_001sat", "loop_out.fees"),
+        ("# forgiven", "forgiven", "loop_out.forgiven"),
     ],
     ids=lambda text: text[:18],
 )
@@ -171,6 +173,8 @@ def test_turning_either_on_loosens_and_names_the_sum_at_risk(part, risk):
         ("fee_share: 1%", "fee_share: 6%", ["loop_out.fee_share"]),
         ("sum: 50_000sat", "sum: 12_000sat", ["loop_out.fees"]),
         ("window: 30d", "window: 1h", ["loop_out.fees"]),
+        ("pays_only: anyone", "pays_only: anyone, asked_by: [laptop]", ["loop_out.started_by"]),
+        ("tiers:", "tiers:\n  - {name: trap, when: {sent_up_to: 1btc}, then: freeze}", ["loop_out"]),
         (*RECEIVE_ONLY, ["forward", "loop_out"]),
     ],
     ids=lambda value: str(value)[:18],
@@ -178,6 +182,15 @@ def test_turning_either_on_loosens_and_names_the_sum_at_risk(part, risk):
 def test_lint_warns_of_useless_and_dangerous_settings(old, new, paths):
     remarks = lint(edited(old, new), Known(wallet(3, 4)))
     assert [r.path.removeprefix("channels.") for r in remarks if r.severity is Severity.WARNING] == paths
+
+
+def test_more_clients_another_time_and_a_larger_part_of_the_sums_loosen():
+    assert compare(edited("# started_by", "started_by"), edited()).direction is Direction.LOOSER
+    times = (edited("# forgiven: 2027", f"forgiven: {year}") for year in (2099, 2027))
+    assert compare(*times).direction is Direction.BOTH
+    child = CHILD + "evil_nodes: 2\ntiers: [{name: none, when: {pays_only: anyone}, then: refuse}]\n"
+    old, new = (profile_of_texts(child, f"{TEXT}evil_nodes: {count}\n") for count in (2, 0))
+    assert compare(old, new).direction in {Direction.LOOSER, Direction.BOTH}
 
 
 def test_lint_knows_the_smallest_forward_of_the_log():

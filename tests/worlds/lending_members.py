@@ -6,12 +6,12 @@ from worlds.controlled import call
 from worlds.nested import fresh
 from worlds.paying_members import Payers, node_key, policy
 
-from cluster.admin.channel_requests import ForgiveDebts
 from cluster.admin.requests import GetStatus
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.signer.judge.chain_report import WalletOnChain
 from lightning.bolt3.tx import Input, Output, Tx
 from policy.judging.facts import CoinFacts
+from policy.profile.wording import utc_date
 from taproot import OutPoint, WalletPath
 from taproot.reverse_swaps import reverse_lockup
 from taproot.spend import LoopTerms
@@ -22,10 +22,11 @@ OPEN, COST = 90_000, 705
 ASKS = policy("{name: all, when: {pays_only: anyone}, then: ask}", "[{window: 24h, sum: 2_000sat}]")
 
 
-def lending(text=ASKS, fees=30_000, provider=None):
+def lending(text=ASKS, fees=30_000, provider=None, forgiven_ms=0):
+    forgiven = f", forgiven: {utc_date(forgiven_ms)}" * bool(forgiven_ms)
     section = (
         f"loop_out: {{providers: [node:{(provider or node_key().node_id).hex()}], open: {OPEN}sat, "
-        f"fee: 1_000sat, fee_share: 1%, fees: {{window: 30d, sum: {fees}sat}}}}"
+        f"fee: 1_000sat, fee_share: 1%, fees: {{window: 30d, sum: {fees}sat}}{forgiven}}}"
     )
     return text.replace("channels: {", f"channels: {{{section}, ")
 
@@ -38,16 +39,12 @@ def transactions(wallet, terms, payment_hash, raised=0, **locked):
     """Return a lockup, with these changes to its output, and its claim."""
     output = replace(Output(terms.sats, reverse_lockup(terms, payment_hash).script), **locked)
     lockup = Tx((Input(fresh(), 0, 0),), (Output(1_000, b"\x51\x20" + fresh()), output))
-    coin = Output(output.sats - terms.claim_fee_sats - raised, wallet.public.script(WalletPath(0, 1)))
+    coin = Output(output.sats - terms.claim_fee_sats - raised, wallet.public.script(WalletPath(1, 1)))
     return lockup, Tx((Input(lockup.txid(), 1, 1),), (coin,))
 
 
 def debts_at(nodes, name):
     return call(nodes, name, GetStatus()).channels[0].loop_outs
-
-
-def forgive_at(nodes, name):
-    return call(nodes, name, ForgiveDebts("channels", debts_at(nodes, name).owed_sats), as_owner=True)
 
 
 class Lenders(Payers):
@@ -72,7 +69,7 @@ class Lenders(Payers):
 
     def mined(self, order, lockup, claim, depth=6):
         """Show the members the claim's coin, if it pays the wallet, and return the proof."""
-        is_ours = claim.outputs[0].script == self.wallet.public.script(WalletPath(0, 1))
+        is_ours = claim.outputs[0].script in {self.wallet.public.script(WalletPath(it, 1)) for it in (0, 1)}
         coins = (
             {OutPoint(claim.txid(), 0): CoinFacts(TIP + 1 - depth if depth else None, 0)} if is_ours else {}
         )
@@ -85,6 +82,10 @@ class Lenders(Payers):
 
     def debts(self, index=0):
         return debts_at(self.nodes, self.members[index].name)
+
+    def forgive(self, member):
+        self.compact(60_000)
+        self.adopt(member, lending(forgiven_ms=self.nodes.now.wall_ms))
 
     def compact(self, after_ms=0):
         self.nodes.advance(after_ms)

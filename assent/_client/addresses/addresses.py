@@ -38,6 +38,7 @@ __all__ = [
     "NewAddress",
     "address_at",
     "address_for_key",
+    "check_may_hand_out",
     "gap_start",
     "hand_out_address",
     "keyed_address",
@@ -83,7 +84,7 @@ def hand_out_address(
     """
     try:
         entry = wallets_of_client(party).of_wallet(wallet.known.wallet.wallet_id)
-        _check_may_hand_out(party, entry)
+        check_may_hand_out(party, entry)
         # A stored height alone proves little: the first scan may have stopped halfway.
         is_unknown = _is_imported(entry) and (wallet.book.height < 0 or not entry.next_address)
         if strict and wallet.trouble and is_unknown:
@@ -105,7 +106,7 @@ def new_address(
     """Sync the client's wallet `name`, and then act as `hand_out_address`. Without `sync`, use what is stored."""
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
-        _check_may_hand_out(party, entry)
+        check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             if not sync:
                 return _hand_out(party, entry, book, "the wallet was not synced")
@@ -185,7 +186,7 @@ def address_at(datadir: DataDir, name: str, index: int) -> str:
         entry = wallet_of(wallets_of_client(party), name)
         _check_not_removed(party)
         if index >= entry.next_address:
-            _check_may_hand_out(party, entry)
+            check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             return _record(party, entry, book, index)
 
@@ -224,7 +225,8 @@ def _check_not_removed(party: Party) -> None:
         check_member(party)
 
 
-def _check_may_hand_out(party: Party, entry: Proposed) -> None:
+def check_may_hand_out(party: Party, entry: Proposed) -> None:
+    """Raise ClusterError if this device was removed or the wallet has been moved."""
     _check_not_removed(party)
     if entry.is_moved:
         successor = wallets_of_client(party).by_id.get(entry.successors[-1])
@@ -266,7 +268,7 @@ def _hand_out_for_key(
 ) -> NewAddress:
     wallets, book = wallets_of_client(party), wallet.book
     entry = wallets.of_wallet(wallet.ledger.wallet_id)
-    _check_may_hand_out(party, entry)
+    check_may_hand_out(party, entry)
     check_not_held(wallets, wallet.ledger.wallet_id)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and _is_imported(entry):

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from assent._client.payment_state.channel_tables import index_channel_record
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import claim_txids
 from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode, encode
@@ -74,7 +75,8 @@ def write_accounts(
 
 def closing_txs(book: WalletDb) -> Iterator[ClosingTx]:
     """Yield the transactions of a channel wallet's closes that the balance counts, oldest first."""
-    for txid, raw, *facts in book.rows(_CLOSING):
+    of_loop_outs = claim_txids(book)
+    for txid, raw, *facts in (row for row in book.rows(_CLOSING) if row[0] not in of_loop_outs):
         try:
             spends = ChainTx.read(raw).spends
         except ValueError:

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.event_log import Change, EventDeposit, EventType
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.loop_outs import claim_txids
 from assent._client.payment_state.model import FINAL_DEPTH
 from cluster.io.walletdb.database import WalletDb
 from taproot import RECEIVE, WalletPath
@@ -51,8 +50,7 @@ def has_deposit_changes(book: WalletDb, tip: int) -> bool:
 def take_deposit_changes(ledger: Ledger, tip: int) -> list[Change]:
     """Return what changed, reversals first, and mark it as reported. Call this in the transaction that logs it."""
     book, news = ledger.book, list[tuple[EventType, _Deposit]]()
-    due = {txid for (txid,) in book.rows(_DUE, _final_height(tip))}
-    for txid in due - claim_txids(book) if due else ():
+    for txid in {txid for (txid,) in book.rows(_DUE, _final_height(tip))}:
         before = _by_vout(book, "SELECT * FROM reported_deposit WHERE txid = ?", txid)
         now = _by_vout(book, f"{_CONFIRMED} AND txid = ?2", _final_height(tip), txid)
         for vout in before.keys() | now.keys():

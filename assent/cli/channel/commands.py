@@ -7,7 +7,6 @@ import click
 from assent.cli.channel.accepting import accept
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
-from assent.cli.channel.forgiving import forgive
 from assent.cli.channel.hints import hint, use_hint
 from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
@@ -40,7 +39,6 @@ __all__ = ["channel"]
         address,
         host,
         recover,
-        forgive,
     ],
     epilog=LIMITS,
 )

@@ -6,13 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from cluster.admin.channel_requests import (
-    ApproveChannels,
-    ApproveExit,
-    ApproveHost,
-    ForgiveDebts,
-    GetMemberNeeds,
-)
+from cluster.admin.channel_requests import ApproveChannels, ApproveExit, ApproveHost, GetMemberNeeds
 from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Result, Verb
 from cluster.errors import StateError, UsageError
@@ -43,18 +37,14 @@ def _load(node: Node) -> Part:
     return ChannelPart(node)
 
 
-def _approve(
-    node: Node, request: ApproveExit | ApproveHost | ForgiveDebts, now: Now, entropy: bytes
-) -> Result:
-    if not isinstance(request, ApproveHost) and node.channel_duties is None and not node.parts.failed:
+def _approve(node: Node, request: ApproveExit | ApproveHost, now: Now, entropy: bytes) -> Result:
+    if isinstance(request, ApproveExit) and node.channel_duties is None and not node.parts.failed:
         raise UsageError("this node has no channel wallet", code="unknown-id")
-    from cluster.features.channels.admin.facts import approve_exit, forgive
+    from cluster.features.channels.admin.facts import approve_exit
     from cluster.features.channels.admin.hosts import approve_host
 
     if isinstance(request, ApproveExit):
         return approve_exit(node, request, now, entropy)
-    if isinstance(request, ForgiveDebts):
-        return forgive(node, request, now, entropy)
     return approve_host(node, request, now, entropy)
 
 
@@ -66,10 +56,7 @@ def _join(node: Node, request: GetMemberNeeds | ApproveChannels, now: Now, entro
 
 def _verbs(node: Node) -> list[Verb]:
     return [
-        *(
-            Verb(kind, Proof.OWNER, partial(_approve, node))
-            for kind in (ApproveExit, ApproveHost, ForgiveDebts)
-        ),
+        *(Verb(kind, Proof.OWNER, partial(_approve, node)) for kind in (ApproveExit, ApproveHost)),
         Verb(GetMemberNeeds, Proof.NONE, partial(_join, node)),
         Verb(ApproveChannels, Proof.OWNER, partial(_join, node)),
     ]

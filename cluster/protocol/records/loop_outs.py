@@ -45,7 +45,7 @@ class LoopOutRecord(Body, frozen=True):
     """The whole state of the loop out that `payment` pays for. A later record replaces it.
 
     Attributes:
-        address_index: that of the receiving address which the claim pays.
+        address_index: that of the change address which the claim pays.
         sealed: the preimage and the claim's secret key, once for each key of the client.
         claims: oldest first. Each is stored before it is broadcast, so with any of them the preimage may be out.
         returned, returned_ms: the claim that is six blocks deep, and since when.

@@ -5,8 +5,7 @@ from itertools import combinations, cycle, islice
 import pytest
 from msgspec.structs import replace
 from worlds.channel_returns import bring_back, lose
-from worlds.controlled import code_of
-from worlds.lending_members import ASKS, COST, OPEN, Lenders, forgive_at, lending
+from worlds.lending_members import ASKS, COST, OPEN, Lenders, lending
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS
 
@@ -16,18 +15,18 @@ from policy.judging import loops
 from policy.judging.channel_tags import LOOP_OPEN
 
 
-def test_a_restored_member_lends_nothing_until_its_owner_forgives_that_very_restore():
+def test_a_restored_member_lends_nothing_until_its_policy_forgives_that_very_restore():
     world = Lenders(3, 4)
     member = world.members[3]
     for _ in range(2):
         copy = list(member.seat.disk)
         assert world.tags(world.loop(60_000), [3]) == {None}
         lose(member, copy)
-        assert code_of(lambda: forgive_at(world.nodes, member.name)) == "command-not-applicable"
+        assert world.debts(3).is_incomplete
         bring_back(world, member)
         world.compact(400 * DAY_MS)
         assert world.tags(world.loop(1), [3]) == {LOOP_OPEN}
-        assert forgive_at(world.nodes, member.name).is_incomplete
+        world.forgive(member)
         world.compact()
 
 

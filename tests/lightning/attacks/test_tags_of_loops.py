@@ -29,6 +29,10 @@ def pay_the_thiefs_own_node():
     return borrowing(world, invoice=world.invoice(1_000 * (OPEN + 700), node_key(9)))
 
 
+def use_a_client_that_is_not_listed():
+    return borrowing(Lenders(text=lending().replace("providers:", "started_by: [other], providers:")))
+
+
 def leave_no_time_for_the_claim():
     return borrowing(Lenders(), timeout=TIP + 99)
 
@@ -141,6 +145,13 @@ def claim_to_the_thief():
     return showing(world, order, lockup, replace(claim, outputs=(Output(OPEN, THIEF),)))
 
 
+def repay_by_a_deposit_for_which_the_thief_is_credited():
+    world, order = owing()
+    lockup, claim = world.claimed(order)
+    deposit = Output(OPEN, world.wallet.public.script(WalletPath(0, 1)))
+    return showing(world, order, lockup, replace(claim, outputs=(deposit,)))
+
+
 def add_a_coin_of_the_wallet_to_the_claim():
     world, order = owing()
     lockup, claim = world.claimed(order)
@@ -160,6 +171,7 @@ def lock_less_than_the_terms():
 
 ATTACKS = [
     Attack(LOOP_TERMS, pay_the_thiefs_own_node),
+    Attack(LOOP_TERMS, use_a_client_that_is_not_listed),
     Attack(LOOP_TERMS, leave_no_time_for_the_claim),
     Attack(LOOP_TERMS, promise_more_than_is_paid_to_hide_the_cost),
     Attack(LOOP_FEE, call_the_whole_payment_a_fee),
@@ -177,6 +189,7 @@ ATTACKS = [
     Attack(LOOP_RETURNED, show_a_claim_that_is_five_deep),
     Attack(LOOP_RETURNED, show_a_claim_from_the_mempool),
     Attack(LOOP_RETURNED, claim_to_the_thief),
+    Attack(LOOP_RETURNED, repay_by_a_deposit_for_which_the_thief_is_credited),
     Attack(LOOP_RETURNED, add_a_coin_of_the_wallet_to_the_claim),
     Attack(LOOP_RETURNED, keep_a_part_of_the_claim),
     Attack(LOOP_RETURNED, lock_less_than_the_terms),

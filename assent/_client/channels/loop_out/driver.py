@@ -29,7 +29,7 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopClaim, LoopOutRecord
 from cluster.protocol.records.payments import StopReason, StopRecord
 from lightning.bolt3.tx import Output
-from taproot import RECEIVE, WalletPath
+from taproot import CHANGE, WalletPath
 from taproot.build import DUST_SATS
 
 __all__ = ["LoopDriver", "claim_fee_sats", "store_awaited", "store_change"]
@@ -91,7 +91,7 @@ class _Claimer:
     def __init__(self, wallet: SyncedWallet, key: bytes, loop: LoopOutRecord) -> None:
         self._wallet, self._ledger, self._key, self._loop = wallet, wallet.ledger, key, loop
         self._offer, self._watch = loop.offer, LockupWatch(loop.offer)
-        self._script = wallet.book.wallet.script(WalletPath(RECEIVE, loop.address_index))
+        self._script = wallet.book.wallet.script(WalletPath(CHANGE, loop.address_index))
         self._handled: object = None
 
     def advance(self) -> None:

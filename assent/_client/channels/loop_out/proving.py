@@ -20,7 +20,7 @@ from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
 from cluster.features.channels.protocol.payments import News
 from cluster.protocol.records.loop_outs import LoopOutRecord
-from taproot import RECEIVE, WalletPath
+from taproot import CHANGE, WalletPath
 
 __all__ = ["Prover"]
 
@@ -49,7 +49,7 @@ class Prover:
         self._calls, self.due_at = {}, math.inf
         for loop in open_loops(self._ledger.book):
             if (claim := loop.returned) is not None:
-                script = self._ledger.book.wallet.script(WalletPath(RECEIVE, loop.address_index))
+                script = self._ledger.book.wallet.script(WalletPath(CHANGE, loop.address_index))
                 raw = claim_tx(claim.coin, claim.sats, script).to_bytes()
                 proof = ShowReturn(loop.offer.payment_hash, loop.lockup, raw)
                 self._calls[self._line.send(proof)] = loop, proof

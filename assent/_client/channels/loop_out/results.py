@@ -13,7 +13,7 @@ from assent._client.payments.errors import channel_failure
 from assent._client.payments.wording import explain_channel, explain_stop
 from cluster.errors import ChainError, ClusterError, Misbehaviour, NoQuorum, UsageError, one_line
 from cluster.protocol.records.loop_outs import LoopOutRecord
-from taproot import RECEIVE, WalletPath
+from taproot import CHANGE, WalletPath
 
 __all__ = ["LoopOut", "LoopOutStatus", "failure_of", "find_loop_out", "list_loop_outs", "loop_out_of"]
 
@@ -94,7 +94,7 @@ def loop_out_of(ledger: Ledger, loop: LoopOutRecord) -> LoopOut:
         routing_fee_msat=channel.fee_msat,
         claim_fee_sats=claim.fee_sats if claim else offer.claim_fee_sats,
         received_sats=loop.returned.sats if loop.returned else None,
-        address=ledger.book.wallet.address(WalletPath(RECEIVE, loop.address_index)),
+        address=ledger.book.wallet.address(WalletPath(CHANGE, loop.address_index)),
         timeout_height=offer.timeout,
         claim_txid=claim.txid[::-1].hex() if claim else None,
         code=error.code if error else "",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass, replace
 
-from assent._client.addresses.addresses import hand_out_address
+from assent._client.addresses.addresses import check_may_hand_out
 from assent._client.channels.host_link import host_link
 from assent._client.channels.listing import find_channel
 from assent._client.channels.loop_out.driver import claim_fee_sats
@@ -108,10 +108,12 @@ def start_loop_out(
     secrets = LoopSecrets(os.urandom(64))
     offer, order = _plan(command, wish, order, secrets)
     command.ask_to_confirm()
-    index, key = _address_index(command), sealing_key(client.keys)
+    key = sealing_key(client.keys)
     with ledger.locked():
         if earlier := _earlier(command, wish, authority, submission):  # another command was faster
             return earlier, False
+        check_may_hand_out(client.party, ledger.client_wallets().of_wallet(ledger.wallet_id))
+        index = wallet.next_change(ledger.state())
         with all_wallets(ledger) as wallets:
             payment, records = channel_records(wallets, authority, order, token.id if token else b"")
         loop = secrets.sealed_in(LoopOutRecord(payment.at_ms, payment.id, offer, index), key)
@@ -175,13 +177,3 @@ def _check_cost(plan: LoopOutPlanned, wish: LoopWish) -> None:
     if wish.max_cost_sats is not None and plan.cost_sats > wish.max_cost_sats:
         text = f"the cost of {sats(plan.cost_sats)} is above your limit of {sats(wish.max_cost_sats)}"
         raise Refused(f"{text}; raise that, or use another provider", code="loop-too-costly")
-
-
-def _address_index(command: PaymentCommand) -> int:
-    """Return the index of an unused address. That of a failure serves again, or failures would fill the gap limit."""
-    wallet, loops = command.wallet, all_loops(command.wallet.book)
-    taken = {loop.address_index for loop in loops if loop.claims or not loop.ended_ms}
-    free = {loop.address_index for loop in loops} - taken
-    if free and not wallet.ledger.client_wallets().of_wallet(wallet.ledger.wallet_id).is_moved:
-        return max(free)
-    return hand_out_address(command.unlocked().party, wallet, for_device=True).index

@@ -1,4 +1,4 @@
-"""Summarize a node's channels for its owner, and store the owner's decisions about them."""
+"""Summarize a node's channels for its owner, and store the owner's approval of a forced close."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import LoopDebts, MemberChannel, MemberOfChannels
-from cluster.admin.channel_requests import ApproveExit, ForgiveDebts
+from cluster.admin.channel_requests import ApproveExit
 from cluster.admin.status_replies import Alarm
 from cluster.errors import StateError, UsageError
 from cluster.features.channels.admin.health import member_health
@@ -21,9 +21,8 @@ from cluster.signer.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
 from policy.profile.routing import loop_out_rules
-from policy.profile.wording import sats
 
-__all__ = ["approve_exit", "channel_alarms", "channel_wallets", "forgive"]
+__all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
 
 
 def channel_wallets(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
@@ -60,19 +59,6 @@ def approve_exit(node: Node, request: ApproveExit, now: Now, entropy: bytes) -> 
         raise StateError(text, code="command-not-applicable") from None
     step = node.visited(lambda turn: member.exits.approve(request.channel, turn), now, entropy)
     return _channel(member, channel), step
-
-
-def forgive(node: Node, request: ForgiveDebts, now: Now, entropy: bytes) -> tuple[LoopDebts, Step]:
-    """Free what a wallet's loop outs owe this node, and return that. Raise ClusterError, with nothing changed."""
-    member = next((it for it in _members(node) if it.membership.wallet.charter.name == request.wallet), None)
-    if member is None or (debts := _debts(member, now)) is None:
-        raise UsageError("this node lends nothing in that wallet; see `assent status`", code="unknown-id")
-    if (fault := member.membership.fault()) is not None:
-        raise StateError(f"nothing can be forgiven yet: {fault.reason}", code="command-not-applicable")
-    if debts.owed_sats != request.owed_sats:
-        text = f"loop outs now owe {sats(debts.owed_sats)}; find out why, and run the command again"
-        raise StateError(text, code="command-not-applicable")
-    return debts, node.visited(member.loans.forgive, now, entropy)
 
 
 def _debts(member: Member, now: Now) -> LoopDebts | None:

@@ -65,7 +65,7 @@ class ForwardsJudged(Value, frozen=True, tag="forwards"):
 
 
 class Loan(Value, frozen=True, tag="loan"):
-    """The loop out with the request `id`. A later record replaces it. Its times are on the policy clock.
+    """The loop out with the request `id`. A later record replaces it. Only `wall_ms` is not on the policy clock.
 
     `cost_ms` is None until the payment ends. `claim` is the txid that paid it back, with `raised_sats` more in fees.
     """
@@ -75,19 +75,21 @@ class Loan(Value, frozen=True, tag="loan"):
     terms: LoopTerms
     owed_sats: Sats
     cost_sats: Sats
+    wall_ms: U63
     cost_ms: U63 | None = None
     claim: Bytes32 | None = None
     raised_sats: Sats = 0
     raised_ms: U63 = 0
 
 
-class Forgiven(Value, frozen=True, tag="forgiven"):
-    """The owner gave up the debts that this member cannot know. `gap` names the events that hid them."""
+class DebtsUnknown(Value, frozen=True, tag="debts-unknown"):
+    """This member cannot know the debts from before `wall_ms`. `gap` names the events that hid them."""
 
     gap: bytes
+    wall_ms: U63
 
 
-_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | Forgiven
+_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | DebtsUnknown
 
 
 class Decision(Value, frozen=True):
@@ -106,7 +108,7 @@ class Decisions:
         self.signed: dict[bytes, SignedSpend] = {}
         self.ended: dict[bytes, SpendEnded] = {}
         self.loans: dict[bytes, Loan] = {}
-        self.forgiven_gap = b""
+        self.unknown = DebtsUnknown(b"", 0)
         self._last_expiry = 0
 
     def store(self, made: _Made, turn: Turn) -> None:
@@ -131,8 +133,8 @@ class Decisions:
                 self.loans[made.id] = made
                 if made.cost_ms is not None and not (made.owed_sats or made.cost_sats or made.claim):
                     del self.loans[made.id]
-            case Forgiven():
-                self.forgiven_gap = made.gap
+            case DebtsUnknown():
+                self.unknown = made
             case ForwardsJudged():
                 self._last_expiry = made.last_expiry
 

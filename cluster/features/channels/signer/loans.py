@@ -1,4 +1,4 @@
-"""What loop outs owe a member, and the three things that free it: a failure, a return and the owner."""
+"""What loop outs owe a member, and the three things that free it: a failure, a return and the policy."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES, ShowReturn, receipt_message
 from cluster.features.channels.protocol.orders import NOT_READY, Judged
-from cluster.features.channels.signer.decisions import Decisions, Forgiven, Loan
+from cluster.features.channels.signer.decisions import DebtsUnknown, Decisions, Loan
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.step import Now
@@ -19,7 +19,8 @@ from lightning.values import Refusal, encode
 from policy.judging.channel_tags import LOOP_RETURNED
 from policy.judging.loops import Debts, lent_terms, limits_left
 from policy.profile.profile import Profile
-from taproot import OutPoint
+from policy.profile.routing import loop_out_rules
+from taproot import CHANGE, OutPoint
 from taproot.reverse_swaps import RETURN_DEPTH, reverse_lockup
 
 
@@ -38,11 +39,28 @@ class Loans:
 
     def debts(self, now: Now) -> Debts:
         """Return what is owed and what was spent. The cost of an open payment counts in every window."""
-        now_ms, loans = self._judge.budget_time(now), self._loans.values()
-        costs = [(0 if loan.cost_ms is None else now_ms - loan.cost_ms, loan.cost_sats) for loan in loans]
-        costs += [(now_ms - loan.raised_ms, loan.raised_sats) for loan in loans]
-        is_incomplete = self._membership.continuity.is_lost or self._gap() != self._decisions.forgiven_gap
-        return Debts(sum(loan.owed_sats for loan in loans), tuple(costs), is_incomplete)
+        now_ms, forgiven_ms = self._judge.budget_time(now), self._forgiven_ms(now)
+        owed_sats, costs, unknown = 0, [], self._decisions.unknown
+        for loan in self._loans.values():
+            is_forgiven = loan.wall_ms < forgiven_ms
+            owed_sats += 0 if is_forgiven else loan.owed_sats
+            open_age_ms = now.wall_ms - forgiven_ms if is_forgiven else 0
+            costs.append((open_age_ms if loan.cost_ms is None else now_ms - loan.cost_ms, loan.cost_sats))
+            costs.append((now_ms - loan.raised_ms, loan.raised_sats))
+        has_gap = self._gap() != unknown.gap or unknown.wall_ms > forgiven_ms
+        return Debts(owed_sats, tuple(costs), has_gap or self._membership.continuity.is_lost)
+
+    def _forgiven_ms(self, now: Now) -> int:
+        # A time in the future must not count, or it would forgive each new debt at once.
+        rules = loop_out_rules(self.profile.channel_rules) if self.profile else ()
+        return min((rule.forgiven_ms if rule.forgiven_ms <= now.wall_ms else 0 for rule in rules), default=0)
+
+    def tick(self, turn: Turn) -> None:
+        """Store the time of a new gap, so that only a later `forgiven` covers it."""
+        membership = self._membership
+        is_able = membership.is_ready and not membership.disk.is_full and not self._judge.clock_in_doubt
+        if is_able and (gap := self._gap()) != self._decisions.unknown.gap:
+            self._decisions.store(DebtsUnknown(gap, turn.now.wall_ms), turn)
 
     def left(self, now: Now) -> tuple[int, int]:
         """Return how much more this member may lend, and how much more that may cost."""
@@ -60,11 +78,9 @@ class Loans:
         """Store the debt of a payment that the policy has just approved. Return False if it is no loan."""
         if (terms := lent_terms(self.profile, subject.spend)) is None:
             return False
-        payment_hash, cost_sats = (
-            subject.spend.invoices[0].payment_hash,
-            subject.leaving_sats - terms.owed_sats,
-        )
-        self._decisions.store(Loan(subject.request_id, payment_hash, terms, terms.owed_sats, cost_sats), turn)
+        payment_hash = subject.spend.invoices[0].payment_hash
+        amounts = terms.owed_sats, subject.leaving_sats - terms.owed_sats
+        self._decisions.store(Loan(subject.request_id, payment_hash, terms, *amounts, turn.now.wall_ms), turn)
         return True
 
     def end(self, request_id: bytes, leaving_sats: int, turn: Turn) -> None:
@@ -75,13 +91,6 @@ class Loans:
             self._decisions.store(
                 replace(loan, owed_sats=owed_sats, cost_sats=cost_sats, cost_ms=now_ms), turn
             )
-
-    def forgive(self, turn: Turn) -> None:
-        """Free all debts, known or not, on the owner's word. Costs stay in their window."""
-        now_ms = self._judge.budget_time(turn.now)
-        for loan in [loan for loan in self._loans.values() if loan.owed_sats or loan.cost_ms is None]:
-            self._decisions.store(replace(loan, owed_sats=0, cost_ms=loan.cost_ms or now_ms), turn)
-        self._decisions.store(Forgiven(self._gap()), turn)
 
     def show(self, proof: ShowReturn, turn: Turn) -> Judged:
         """Take a proof of return, and sign that this member no longer needs its coin. Raise Refusal if it does."""
@@ -109,6 +118,14 @@ class Loans:
             raise Refusal(
                 LOOP_RETURNED,
                 f"this member does not see the claim's coin in the wallet, {RETURN_DEPTH} blocks deep",
+            )
+        own = self._membership.wallet
+        path = own.public.find(
+            claim.outputs[0].script, next_receive=own.next_receive, next_change=own.next_change
+        )
+        if path is None or path.branch != CHANGE:  # else a thief is also credited for it, as a customer
+            raise Refusal(
+                LOOP_RETURNED, "the claim must pay a change address, or it would also count as a deposit"
             )
         if any(other.claim == txid for other in self._loans.values()):
             raise Refusal(LOOP_RETURNED, "this claim has already paid back another loop out")

@@ -193,6 +193,7 @@ class Member:
         self.claiming.remember(turn)
         self.closes.tick(turn)
         self.stakes.tick(turn)
+        self.loans.tick(turn)
         membership, on_chain = self.membership, self.claiming.report(turn.now)
         warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
         warnings += self.forwards.warnings()

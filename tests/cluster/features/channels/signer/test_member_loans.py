@@ -6,17 +6,13 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 from worlds.audited_worlds import audit_of, blamed
-from worlds.controlled import call, code_of
-from worlds.lending_members import ASKS, COST, OPEN, Lenders, lending
+from worlds.controlled import call
+from worlds.lending_members import ASKS, COST, OPEN, Lenders, lending, terms_of
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, policy
 
-from assent.cli.channel import forgiving
-from assent.cli.commands import run
 from assent.cli.member_status import channel_lines
-from assent.node import Node
 from cluster.admin.channel_replies import LoopDebts
-from cluster.admin.channel_requests import ForgiveDebts
 from cluster.admin.requests import GetStatus
 from cluster.features.channels.protocol.loop_returns import takers
 from cluster.features.channels.protocol.orders import NOT_READY
@@ -34,7 +30,6 @@ from policy.judging.channel_tags import LOOP_FEE, LOOP_OPEN, LOOP_TERMS
 from policy.judging.judge import judge
 from policy.trying.simulate import Event, simulate
 from policy.verdict import Outcome
-from tests.assent.test_node import datadir_of
 
 
 @pytest.fixture
@@ -154,6 +149,7 @@ def test_invalid_terms_are_no_order(world):
         {"claim_fee_sats": -1},
         {"sats": 200},
         {"claim_key": b""},
+        {"claim_key": terms_of().provider_key},
         {"provider_key": bytes(33)},
     ):
         with pytest.raises(BadRequest) as bad:
@@ -172,35 +168,21 @@ def test_no_receipt_is_given_before_a_possible_loan_or_for_a_malformed_proof_or_
     assert member.refusal(proof) == NOT_READY
 
 
-def test_the_owner_forgives_only_the_sum_that_was_shown_and_only_at_that_node(world):
-    world.pay(order := world.loop())
+def test_a_policy_forgives_older_debts_at_its_node_and_their_cost_one_window_later(world):
+    world.pay(world.loop())
     assert "loop outs owe 90" in channel_lines(call(world.nodes, "node0", GetStatus()).channels[0])[1]
-
-    def forgive(*asked, as_owner=True):
-        return call(world.nodes, "node0", ForgiveDebts(*asked), as_owner=as_owner)
-
-    assert code_of(lambda: forgive("channels", OPEN, as_owner=False)) == "challenge-expired"
-    assert code_of(lambda: forgive("channels", 10**12)) == "command-not-applicable"
-    assert code_of(lambda: forgive("other", OPEN)) == "unknown-id"
-    forgive("channels", OPEN)
-    world.succeed(order, fee_msat=5_000)
-    world.compact()
+    world.forgive(world.members[0])
     assert world.debts() == LoopDebts(0, False, OPEN, 30_000 - COST)
-    assert world.tags(world.loop(), [1]) == {LOOP_OPEN}
+    assert [world.tags(world.loop(), [index]) for index in (1, 0, 0)] == [{LOOP_OPEN}, {None}, {LOOP_OPEN}]
+    world.compact(31 * DAY_MS)
+    assert world.debts() == LoopDebts(OPEN, False, 0, 30_000 - COST)
 
 
-def test_the_command_forgives_once_and_only_when_confirmed(world, tmp_path, monkeypatch):
-    def ask(node, request, signer=None):
-        return call(world.nodes, "node0", request, as_owner=bool(signer))
-
+def test_a_time_in_the_future_forgives_nothing_yet(world):
+    text = lending(forgiven_ms=world.nodes.now.wall_ms + DAY_MS)
+    world.adopt(world.members[0], text.replace("providers:", "started_by: [client], providers:"))
     world.paid()
-    for name, double in {"_call": ask, "_call_as_owner": ask, "require_running": lambda node: None}.items():
-        monkeypatch.setattr(Node, name, double)
-    monkeypatch.setattr(forgiving, "owner_signer", lambda *_: "owner")
-    datadir_of(tmp_path, "node")
-    words = ["channel", "forgive", "--datadir", str(tmp_path), "--yes"]
-    assert [run(each) == 0 for each in (words[:-1], words, words)] == [False, True, False]
-    assert not world.debts().owed_sats
+    assert world.tags(world.loop(1), [0]) == {LOOP_OPEN}
 
 
 def test_the_audit_leaves_loans_out_of_budgets_and_finds_a_false_one(world, monkeypatch):

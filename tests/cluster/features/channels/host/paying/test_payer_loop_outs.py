@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import dealt
-from worlds.lending_members import debts_at, forgive_at, lending, terms_of, transactions
+from worlds.lending_members import debts_at, lending, terms_of, transactions
 from worlds.many_peers import Many
 from worlds.nested import fresh
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, chain_section
@@ -22,9 +22,9 @@ pytestmark = pytest.mark.slow
 OWED = 50_000
 
 
-def allow(world, name, more=""):
+def allow(world, name, more="", **changes):
     node, wallet_id, now_ms = world.node(name), world.wallet.wallet_id, world.now.wall_ms
-    texts = Texts(lending(provider=world.peer.node_id) + more)
+    texts = Texts(lending(provider=world.peer.node_id, **changes) + more)
     entry = node.policies.profiles.entry_of(texts, wallet_id, at_ms=now_ms, policy_ms=now_ms)
     world.perform(name, node.visited(lambda turn: turn.store(entry, wallet_id), world.now, world.entropy()))
 
@@ -63,6 +63,16 @@ def test_the_client_learns_who_has_taken_the_proof_and_who_has_not():
     loop_out(world)
 
 
+def test_a_loop_out_that_one_member_refuses_leaves_no_debt_at_the_others():
+    world = Payers()
+    for name in world.node_names:
+        allow(world, name, fees=1 if name == "node2" else 30_000)
+    order = world.order(world.peer_invoice(1_000 * (OWED + 700))[0], loop=terms_of(OWED, world.blocks.tip))
+    assert not world.settle_orders(order)[0].sent_msat
+    world.run(ms=5_000)
+    assert not any(debts_at(world, name).owed_sats for name in world.node_names)
+
+
 def test_the_host_uses_only_the_channel_that_the_order_names():
     world = Many(2, 3)
     world.accept()
@@ -94,14 +104,15 @@ def test_a_member_that_watches_by_oracles_lends_and_takes_the_proof_at_six_block
         world.end()
 
 
-def test_a_new_member_lends_only_after_its_owners_word():
+def test_a_new_member_lends_only_after_its_policy_forgives():
     world = dealt().resume()
     for name in world.members_now():
         allow(world, name)
         assert debts_at(world, name).is_incomplete == (name == "new")
     proof = loop_out(world)
     assert not debts_at(world, "new").owed_sats and len(shown(world, proof)[0]) == 4
-    forgive_at(world, "new")
+    world.run(ms=60_000)
+    allow(world, "new", forgiven_ms=world.now.wall_ms)
     loop_out(world)
     assert debts_at(world, "new").owed_sats == OWED
 
