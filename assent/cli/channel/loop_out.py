@@ -11,7 +11,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import known_channel_wallet, wallet_option
+from assent.cli.channel.options import LIMITS, known_channel_wallet, wallet_option
 from assent.cli.money.options import yes_option
 from assent.cli.money.paying import unlockable
 from cluster.errors import UsageError
@@ -22,7 +22,7 @@ from policy.profile.wording import sats
 __all__ = ["loop_out", "loop_outs"]
 
 
-@click.command("loop-out")
+@click.command("loop-out", epilog=LIMITS)
 @common
 @passphrase_options
 @click.argument("amount", nargs=-1, required=True, metavar="AMOUNT")
@@ -88,7 +88,7 @@ def loop_out(
         _follow(call, command, shown)
 
 
-@click.command("loop-outs")
+@click.command("loop-outs", epilog=LIMITS)
 @common
 @passphrase_options
 @click.argument("name", required=False, metavar="[ID]")
