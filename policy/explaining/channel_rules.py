@@ -119,7 +119,7 @@ AT_THE_VERDICT = {
     ),
     "policy-no-routing": Rule(
         "`forward` lists both channels of a forward, and gets its fee. A freeze, `receive_only`, a change of members, "
-        "and a suspended member or dealer stop new forwards.",
+        "and a suspended member or dealer stop new forwards. The threshold must be above half the members.",
         "change `channels.forward`, or give the payee a new route hint",
     ),
     "policy-routing-balance-range": Rule(
