@@ -9,9 +9,6 @@ from taproot.leaves import AFTER_IS_TIME, push_number
 from taproot.spend import MAX_MONEY_SATS, LoopTerms
 from taproot.swaps import Lockup, claim_script, lockup_with
 
-MIN_TIMEOUT_BLOCKS = 100
-"""How far ahead the timeout must be when members approve."""
-
 RETURN_DEPTH = 6
 """The confirmations that members demand of a claim."""
 

@@ -14,6 +14,9 @@ from curve import Tweak
 COIN_SATS = 100_000_000
 MAX_MONEY_SATS = 21_000_000 * COIN_SATS
 
+MIN_LOOP_BLOCKS = 100
+"""How far ahead a loop out's timeout must be when members approve."""
+
 SIGHASH_DEFAULT = 0x00
 SIGHASH_ALL = 0x01
 

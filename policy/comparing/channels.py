@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import TypeVar
 
 from policy.comparing.layers import Layer, Layers
-from policy.profile.channels import Accept, ChannelRule, total_cap
-from policy.profile.routing import ForwardRule, LoopOutRule, forward_rules, loop_out_rules
+from policy.profile.channels import Accept, ChannelRule, forward_rules, loop_out_rules, total_cap
+from policy.profile.routing import ForwardRule, LoopOutRule
 
 R = TypeVar("R")
 

@@ -13,8 +13,8 @@ from policy.exposure.places import layers
 from policy.judging.channel_parts import can_send, with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import payments_part
+from policy.profile.channels import forward_rules, loop_out_rules
 from policy.profile.profile import Profile
-from policy.profile.routing import forward_rules, loop_out_rules
 from policy.profile.windows import Rolling, Window
 from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS

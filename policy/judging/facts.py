@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -15,9 +14,6 @@ from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from taproot import Locks, Network, OutPoint, Spend
-
-if TYPE_CHECKING:
-    from policy.judging.loops import Debts
 
 NO_CHAIN = "this node has no chain backend"
 
@@ -154,6 +150,15 @@ class AgeFacts(Struct, frozen=True):
     rejected_by: frozenset[str] = frozenset()
     rejected_before: frozenset[str] = frozenset()
     may_end: bool = True
+
+
+class Debts(Struct, frozen=True):
+    """What a member has lent. `costs` has the age in ms and the sats of each cost."""
+
+    owed_sats: int = 0
+    costs: tuple[tuple[int, int], ...] = ()
+    is_incomplete: bool = False
+    """True if more may be owed than this member knows."""
 
 
 class Facts(Struct, frozen=True, dict=True):

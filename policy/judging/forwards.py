@@ -6,8 +6,9 @@ from msgspec import Struct
 
 from policy.judging import channel_tags as tags
 from policy.judging.channels import Violation, Violations
+from policy.profile.channels import forward_rules
 from policy.profile.profile import Profile
-from policy.profile.routing import BalanceRange, ForwardRule, forward_rules
+from policy.profile.routing import BalanceRange, ForwardRule
 from policy.profile.wording import sats, shown
 
 

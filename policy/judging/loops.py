@@ -7,24 +7,15 @@ from collections.abc import Callable
 from msgspec import Struct
 
 from policy.judging import channel_tags as tags
-from policy.judging.facts import Facts, WalletFacts
+from policy.judging.facts import Debts, Facts, WalletFacts
 from policy.judging.registry import Check
 from policy.judging.rules import Finding, Findings
 from policy.judging.velocity import payments_part
+from policy.profile.channels import loop_out_rules
 from policy.profile.profile import Profile
-from policy.profile.routing import LoopOutRule, loop_out_rules
+from policy.profile.routing import LoopOutRule
 from policy.profile.wording import duration, msats, sats
-from taproot.reverse_swaps import MIN_TIMEOUT_BLOCKS
-from taproot.spend import ChannelPayment, LoopTerms, Spend
-
-
-class Debts(Struct, frozen=True):
-    """What a member has lent. `costs` has the age in ms and the sats of each cost."""
-
-    owed_sats: int = 0
-    costs: tuple[tuple[int, int], ...] = ()
-    is_incomplete: bool = False
-    """True if more may be owed than this member knows."""
+from taproot.spend import MIN_LOOP_BLOCKS, ChannelPayment, LoopTerms, Spend
 
 
 def lent_terms(profile: Profile | None, spend: Spend) -> LoopTerms | None:
@@ -75,8 +66,8 @@ def _terms(case: _Case) -> Findings:
     if 1_000 * case.terms.sats > invoice.amount_msat:  # a negative cost would refill `fees`
         yield Finding(0, f"the terms promise {sats(case.terms.sats)}, which is more than the invoice")
     if facts.chain is not None:
-        if (blocks := case.terms.timeout - facts.chain.tip_height) < MIN_TIMEOUT_BLOCKS:
-            yield Finding(0, f"the timeout is {blocks:_} blocks ahead; the minimum is {MIN_TIMEOUT_BLOCKS}")
+        if (blocks := case.terms.timeout - facts.chain.tip_height) < MIN_LOOP_BLOCKS:
+            yield Finding(0, f"the timeout is {blocks:_} blocks ahead; the minimum is {MIN_LOOP_BLOCKS}")
     elif facts.assumed_tip is None:
         yield Finding(0, f"the timeout cannot be checked, since {facts.no_chain}", lacks_chain=True)
 

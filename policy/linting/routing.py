@@ -10,9 +10,9 @@ from policy.judging.channel_parts import can_send, with_quorum
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import payments_part
 from policy.linting.remarks import Known, Remark
-from policy.profile.channels import ChannelRule
+from policy.profile.channels import ChannelRule, forward_rules, loop_out_rules
 from policy.profile.profile import Profile
-from policy.profile.routing import ForwardRule, LoopOutRule, forward_rules, loop_out_rules
+from policy.profile.routing import ForwardRule, LoopOutRule
 from policy.profile.wording import sats
 
 if TYPE_CHECKING:

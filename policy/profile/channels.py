@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from policy.profile.routing import ForwardRule, LoopOutRule
@@ -132,3 +132,15 @@ def total_cap(rules: Iterable[ChannelRule], network: Network) -> int | None:
 
 def _clients(names: Names) -> str:
     return "any client" if names is None else ", ".join(sorted(names))
+
+
+def forward_rules(sections: Sequence[ChannelRule]) -> tuple[ForwardRule, ...]:
+    """Return the rules that a forward must all meet. It is off, with none, unless every section has one."""
+    rules = tuple(section.forward for section in sections if section.forward is not None)
+    return rules if len(rules) == len(sections) else ()
+
+
+def loop_out_rules(sections: Sequence[ChannelRule]) -> tuple[LoopOutRule, ...]:
+    """Return the rules that a loop out must all meet. It is off, with none, unless every section has one."""
+    rules = tuple(section.loop_out for section in sections if section.loop_out is not None)
+    return rules if len(rules) == len(sections) else ()

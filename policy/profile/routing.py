@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from policy.profile.values import Plain
 from policy.profile.wording import duration, sats, share, utc_date
-
-if TYPE_CHECKING:
-    from policy.profile.channels import ChannelRule
 
 MAX_FORWARD_CHANNELS = 64
 
@@ -107,15 +103,3 @@ class LoopOutRule:
             "started_by": "any client" if self.started_by is None else ", ".join(sorted(self.started_by)),
             "forgiven": f"all debts before {utc_date(self.forgiven_ms)}" if self.forgiven_ms else "no debts",
         }
-
-
-def forward_rules(sections: Sequence[ChannelRule]) -> tuple[ForwardRule, ...]:
-    """Return the rules that a forward must all meet. It is off, with none, unless every section has one."""
-    rules = tuple(section.forward for section in sections if section.forward is not None)
-    return rules if len(rules) == len(sections) else ()
-
-
-def loop_out_rules(sections: Sequence[ChannelRule]) -> tuple[LoopOutRule, ...]:
-    """Return the rules that a loop out must all meet. It is off, with none, unless every section has one."""
-    rules = tuple(section.loop_out for section in sections if section.loop_out is not None)
-    return rules if len(rules) == len(sections) else ()

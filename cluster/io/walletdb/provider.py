@@ -20,7 +20,7 @@ from policy.profile.wording import sats
 from taproot import Invoice, Network, PublicWallet, Swap, address_to_script
 from taproot.invoices import read_invoice
 from taproot.leaves import LEAF_VERSION
-from taproot.spend import LoopTerms
+from taproot.spend import MIN_LOOP_BLOCKS, LoopTerms
 from taproot.swaps import index_for, prove, refund_key
 
 if TYPE_CHECKING:
@@ -185,7 +185,7 @@ def ask_reverse(
 
     The provider's scripts are not read, since its address must be the one that the terms give.
     """
-    from taproot.reverse_swaps import MIN_TIMEOUT_BLOCKS, reverse_lockup
+    from taproot.reverse_swaps import reverse_lockup
 
     amount_sats, payment_hash, claim_key = asked
     keys = {"preimageHash": payment_hash.hex(), "claimPublicKey": claim_key.hex()}
@@ -205,9 +205,9 @@ def ask_reverse(
             raise ValueError("its invoice has expired")
         if reverse_lockup(terms, payment_hash).script != address_to_script(offer.lockup_address, network):
             raise ValueError("its address does not match the hash, the keys and the timeout")
-        if not MIN_TIMEOUT_BLOCKS <= (blocks := terms.timeout - height) <= MOST_REVERSE_BLOCKS:
+        if not MIN_LOOP_BLOCKS <= (blocks := terms.timeout - height) <= MOST_REVERSE_BLOCKS:
             raise ValueError(
-                f"its timeout is {blocks:_} blocks ahead, not {MIN_TIMEOUT_BLOCKS} to {MOST_REVERSE_BLOCKS:_}"
+                f"its timeout is {blocks:_} blocks ahead, not {MIN_LOOP_BLOCKS} to {MOST_REVERSE_BLOCKS:_}"
             )
         if not 0 <= amount_sats - terms.sats <= max(FEE_SATS, amount_sats * FEE_PERCENT // 100):
             raise ValueError(f"it offers {sats(terms.sats)} for {sats(amount_sats)}")

@@ -23,8 +23,7 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject
 from policy.budget.tally import MINUTE_MS, Paid, Tally, rolled_up
-from policy.judging.facts import Facts
-from policy.judging.loops import Debts
+from policy.judging.facts import Debts, Facts
 from taproot import is_lightning_payee
 
 MAX_ROWS = 2_000

@@ -20,7 +20,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
-from policy.profile.routing import loop_out_rules
+from policy.profile.channels import loop_out_rules
 
 __all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
 

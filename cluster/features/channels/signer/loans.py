@@ -17,9 +17,10 @@ from lightning.bolt3.tx import Tx
 from lightning.log.steps import Verdict
 from lightning.values import Refusal, encode
 from policy.judging.channel_tags import LOOP_RETURNED
-from policy.judging.loops import Debts, lent_terms, limits_left
+from policy.judging.facts import Debts
+from policy.judging.loops import lent_terms, limits_left
+from policy.profile.channels import loop_out_rules
 from policy.profile.profile import Profile
-from policy.profile.routing import loop_out_rules
 from taproot import CHANGE, OutPoint
 from taproot.reverse_swaps import RETURN_DEPTH, reverse_lockup
 
