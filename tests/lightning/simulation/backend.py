@@ -10,15 +10,19 @@ from policy.judging.facts import CoinFacts
 from taproot import OutPoint
 
 
+def _stripped(mined):
+    return replace(mined, witnesses=[()] * len(mined.spends))
+
+
 class Backend:
     """One member's connection to the chain. `paths` has the branch and index of the wallet's scripts.
 
-    `overhear` gets each transaction just before the mempool does.
+    `overhear` gets each transaction just before the mempool does. If it `is_blind`, its server strips witnesses.
     """
 
     def __init__(self, chain, paths, overhear=lambda tx: None):
         self._chain, self._paths, self._overhear = chain, paths, overhear
-        self.refused, self._key, self._sight = {}, None, None
+        self.refused, self._key, self._sight, self.is_blind = {}, None, None, False
 
     def show(self, claiming, now):
         """Give a member its view, which is the same object until it changes. Return True after new blocks."""
@@ -26,13 +30,18 @@ class Backend:
         is_new = self._key is None or self._key[0] != chain.version
         for _ in range(2):  # the script of the second level follows from the first look
             work, refused = claiming.chain_work(), dict(self.refused)
-            key = chain.version, chain.feerate, work.watches, dict(work.second_scripts), refused
+            key = (
+                chain.version,
+                chain.feerate,
+                work.watches,
+                dict(work.second_scripts),
+                refused,
+                self.is_blind,
+            )
             if key != self._key:
                 traces = {watch.channel: self._trace(watch, work.second_scripts) for watch in work.watches}
-                self._key, self._sight = (
-                    key,
-                    Sight(chain.tip, chain.feerate, traces, self._coins(), {}, refused),
-                )
+                seen = chain.tip, chain.feerate, traces, self._coins(), {}, refused
+                self._key, self._sight = key, Sight(*seen, checks_witnesses=not self.is_blind)
             claiming.see(self._sight, now)
         return is_new
 
@@ -71,7 +80,7 @@ class Backend:
     def _trace(self, watch, second_scripts):
         trace = Trace(watch)
         for height, _, mined in self._chain.confirmed:
-            trace = advance(trace, height, mined)
+            trace = advance(trace, height, _stripped(mined) if self.is_blind else mined)
             if mined.txid in second_scripts and (watch.terms.txid, watch.terms.vout) in mined.spends:
                 trace = replace(trace, second_script=second_scripts[mined.txid])
         return trace

@@ -1,6 +1,6 @@
 """`make simulate-channels SEEDS=1-1000`: run seeds in several processes, and list those that lose money or stall.
 
-`SEEDS=7` prints the story of one seed.
+`SEEDS=7` prints the story of one seed. Every seed from 100001 on has forwards.
 """
 
 import argparse

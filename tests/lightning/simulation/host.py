@@ -47,13 +47,14 @@ class Host:
     """`circle` has the honest members that it works with. The others hear nothing unless it needs them.
 
     `upgrades_in` counts the entries that it builds until it moves the log to version 4.
+    `verdicts` has those that it has collected, by the id of their forward.
     """
 
     def __init__(self, run, state, certificate):
         self.run, self.members, self.loot, self.group = run, run.members, run.loot, run.members.group
         self.state, self.certificate = state, certificate
         self.circle, self.upgrades_in = list(run.members.honest), 0
-        self._acked, self._told, self._exit_nonces = {}, {}, {}
+        self._acked, self._told, self.verdicts = {}, {}, {}
 
     @property
     def link(self):
@@ -184,11 +185,7 @@ class Host:
             self.run.note("upgrades")
         if (theirs is not None or self.channel.acked or self.channel.signed) and self.link.needs_signers:
             self.commit([])
-        steps, channel = [], self.channel
-        if revokes and len(channel.theirs) == 2:
-            number, keys = channel.theirs[0].number, self.link.peer
-            steps.append(Revoked(channel.id, keys.secret(number), keys.point(number + 2)))
-        steps += extra
+        steps, channel = [*self.revocation() * revokes, *extra], self.channel
         if theirs is not None or self.after(steps).channel(channel.id).acked:
             steps.append(self.take(tuple(theirs or ()), tuple(steps)))
         channel = self.after(steps).channel(channel.id)
@@ -197,6 +194,11 @@ class Host:
                 Sign(channel.id, tuple(ours), None if channel.their_next_point else self.link.peer.point(1))
             )
         return steps
+
+    def revocation(self):
+        """Return the step with the peer's revocation, if it owes one."""
+        keys, numbers = self.link.peer, [theirs.number for theirs in self.channel.theirs[:-1]]
+        return [Revoked(self.link.id, keys.secret(number), keys.point(number + 2)) for number in numbers]
 
     def advance(self, *args, **kwargs):
         self.commit(self.build(*args, **kwargs))

@@ -38,7 +38,7 @@ class Attacked(Run):
         """Return the count of the wallet's money."""
         _attack(self, plots_of(self.plan))
         _end(self)
-        return _count(self)
+        return count(self)
 
 
 def plots_of(plan):
@@ -46,24 +46,36 @@ def plots_of(plan):
     return random.choices(list(PLOTS), PLOTS.values(), k=random.choice((1, len(plan.we_fund), 2)))
 
 
-def _attack(run, chosen):
+def choose_circle(run):
+    """Choose with whom the host works, and return the honest members with those first."""
     host, random, group = run.host, run.random, run.members.group
     honest = random.sample(run.members.honest, len(run.members.honest))
     host.circle = honest[: group.w - len(run.loot.shares)] if random.random() < 0.75 else honest
     if len(host.circle) < len(honest):
         run.note("members in the dark", str(honest[len(host.circle) :]))
+    return honest
+
+
+def close_if_over(run):
+    """Let all peers close, and return True, if too few members can exit or our revoked commitment is out."""
+    is_over = run.is_short or any(is_revoked for _, is_revoked in run.loot.exits(run.link))
+    for thief in run.thieves.values() if is_over else ():
+        thief.close_at = 0
+    return is_over
+
+
+def _attack(run, chosen):
+    random, group, honest = run.random, run.members.group, choose_circle(run)
     run.link = random.choice(run.links)
     for plot in chosen:
         run.turn_to_next()
-        _bad_luck(run)
+        bad_luck(run)
         run.note(f"plot: {plot.__name__}", f"channel {run.links.index(run.link)}")
         try:
             plot(run)
         except Stopped as reason:
             run.story.append(f"block {run.chain.tip}: stopped: {reason}")
-        if run.is_short or any(is_revoked for _, is_revoked in run.loot.exits(run.link)):
-            for thief in run.thieves.values():
-                thief.close_at = 0
+        if close_if_over(run):
             return
         if run.plan.deletes:
             _delete_history(run, honest[: random.choice((1, group.n, group.n))])
@@ -79,7 +91,7 @@ def _delete_history(run, members):
         run.thief.wish, run.thief.favourite = REVOKED, run.link.theirs[1].tx
 
 
-def _bad_luck(run):
+def bad_luck(run):
     members, random = run.members, run.random
     if random.random() < 0.15:
         members.crash_in = random.randint(1, 40)
@@ -89,7 +101,7 @@ def _bad_luck(run):
         run.note("sleepers", f"member {sleeper}")
 
 
-def _time_close(run, thief):
+def time_close(run, thief):
     random, tip = run.random, run.chain.tip
     expiries = [htlc.expiry for htlc in thief.link.htlcs()] or [tip + 500]
     expiry = max(tip + 1, random.choice(sorted(expiries)))
@@ -109,29 +121,33 @@ def _end(run):
     """Let the peers close when they like. Only after all deadlines does an owner close what is still open."""
     random, thieves = run.random, run.thieves.values()
     for thief in thieves:
-        _time_close(run, thief)
+        time_close(run, thief)
     if random.random() < 0.2:
         run.wait(random.choice((20, 200, 400)))
         if any(thief.closing for thief in thieves):
             plots.follow_log(run)
     run.wait_until_idle()
-    if still_open := [thief.link for thief in thieves if thief.closing is None]:
-        for link in still_open:
-            run.note("forced closes by an owner")
-            run.link, run.members.crash_in = link, 0
-            order = orders.AskExit(link.id, payments.close_request(run))
-            for i in run.members.honest:
-                run.members.ask(i, order, sender=OTHER)
-        run.wait_until_idle()
+    close_by_owner(run, [thief.link for thief in thieves if thief.closing is None])
     if random.random() < 0.1:
         plots.follow_log(run)
 
 
-def _count(run):
+def close_by_owner(run, links):
+    for link in links:
+        run.note("forced closes by an owner")
+        run.link, run.members.crash_in = link, 0
+        order = orders.AskExit(link.id, payments.close_request(run))
+        for i in run.members.honest:
+            run.members.ask(i, order, sender=OTHER)
+    if links:
+        run.wait_until_idle()
+
+
+def count(run):
     loot, mined, first = run.loot, run.chain.confirmed, len(run.links)
     run.outside.receipts = {invoice.payment_hash for invoice in loot.invoices if loot.preimage(invoice)}
     run.counts.update(run.kind_of(each) for each in mined[first:])
-    run.counts["invoices whose preimage left"] = len(run.outside.receipts) - first
+    run.counts["invoices whose preimage left"] = len(run.outside.receipts) - len(run.start.loot.invoices)
     return money.count(
         run.outside,
         [each.tx.to_bytes() for each in mined],

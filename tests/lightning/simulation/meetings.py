@@ -74,13 +74,20 @@ class Meeting:
         members = [self.members.member(i) for i in self.present]
         if idle_ms < OPEN_MS and any(map(self._awaits_preimage, members)):
             return True
+        if idle_ms <= SPREAD_MS and len(set(map(self._lacks_of_forwards, members))) > 1:
+            return True
         heights = {member.membership.state.height for member in members}
         return idle_ms < GIVE_UP_MS and (len(heights) > 1 or any(map(self._has_duty, members)))
 
     def _has_duty(self, member):
         claiming, channels = member.claiming, member.membership.state.channels
         still_open = (channel.id for channel in channels if not claiming.has_commitment(channel.id))
-        return bool(claiming.report(self.members.now).claims) or any(map(member.exits.is_wanted, still_open))
+        kinds = {claim.kind for claim in claiming.report(self.members.now).claims}
+        return bool(kinds - self.members.run.left_claims) or any(map(member.exits.is_wanted, still_open))
+
+    def _lacks_of_forwards(self, member):
+        hashes = frozenset(held.forward.payment_hash for held in member.membership.state.forwards)
+        return hashes and hashes.difference(member.claiming.preimages.by_hash())
 
     def _awaits_preimage(self, member):
         expiries = {

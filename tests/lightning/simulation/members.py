@@ -29,6 +29,7 @@ class Members(Nodes):
     """The nodes of `start`, with its disks. `commits[i]` has the length of a member's disk after each commit.
 
     `crash_in` counts the steps until the node that then acts is killed, before or after its commit.
+    `blind` has the members whose backends show no witnesses.
     """
 
     def __init__(self, run, random, honest):
@@ -42,7 +43,8 @@ class Members(Nodes):
         }
         self.commits = {i: list(start.commits.get(i, ())) for i in honest}
         self.asleep, self.crash_in, self.wire, self.has_news = set(), 0, deque(), False
-        self.backends, self.claims = {}, {}
+        self.backends, self.blind, self.compares_duties = {}, set(), True
+        self.claims = {}
         """The kind of each claim that a member has broadcast, by txid."""
 
     def member(self, i):
@@ -113,8 +115,9 @@ class Members(Nodes):
         self.boot(i)
 
     def _compare_duties(self, i):
-        check_kept(self.member(i).claiming)
-        self.run.counts["comparisons of kept duties"] += 1
+        if self.compares_duties:
+            check_kept(self.member(i).claiming)
+            self.run.counts["comparisons of kept duties"] += 1
 
     def act(self, i, method, *args):
         """Call an entry point of a node, and return its step, or None if it crashed."""
@@ -164,6 +167,7 @@ class Members(Nodes):
     def look(self, i):
         """Show a member the chain."""
         backend = self.backends[i]
+        backend.is_blind = i in self.blind
         has_blocks = backend.show(self.member(i).claiming, self.now)
         if has_blocks and not self.act(i, "receive_chain", backend.report(self.wallet.wallet_id, self.now)):
             self.look(i)

@@ -33,6 +33,19 @@ class Order(NamedTuple):
     max_fee_msat: int
 
 
+class Passed(NamedTuple):
+    """An HTLC that we offered in the channel with this funding coin, because a peer offered us one.
+
+    It `is_settled` once the outgoing peer has shown its preimage in a certified entry. The incoming one is then due.
+    """
+
+    payment_hash: bytes
+    funding: tuple
+    msat: int
+    incoming_msat: int
+    is_settled: bool = False
+
+
 @dataclass
 class Outside:
     """What clients, payees and payers know. `coins_sats` is what the wallet begins with on chain.
@@ -42,7 +55,8 @@ class Outside:
     `revoked` has the txids of the commitments that the peer published after it had revoked them.
     `stakes` has its own coins in others. Once the wallet has taken one, that commitment counts as revoked too.
     `channels` is by funding coin. `paths` has, by hash, the channels that have carried it. `open_sats` has what the
-    peer's own commitment gives us in each channel that stays open.
+    peer's own commitment gives us in each channel that stays open, and the unswept outputs that only we can spend.
+    `forwards` is by the funding coin and the id of the incoming HTLC.
     """
 
     scripts: frozenset
@@ -57,6 +71,7 @@ class Outside:
     stakes: set = field(default_factory=set)
     paths: dict = field(default_factory=dict)
     open_sats: dict = field(default_factory=dict)
+    forwards: dict = field(default_factory=dict)
 
     def note_path(self, payment_hash, funding):
         self.paths.setdefault(payment_hash, set()).add(funding)
@@ -106,6 +121,7 @@ def count(outside, raw_txs, feerates, first=1):
     forfeited = {coin for coin, tx in closes.items() if tx.txid in outside.revoked | punished}
     shares_sats = (outputs[coin][0] if coin in forfeited else it.our_sats for coin, it in channels.items())
     moved_msat = sum(_received(outside, forfeited)) - sum(_paid(outside, forfeited))
+    moved_msat += _forwarded_msat(outside, forfeited)
     close_fees = [
         (_fee_sats(tx, outputs), _close_bound_sats(channels[coin], tx))
         for coin, tx in closes.items()
@@ -156,6 +172,19 @@ def _paid(outside, forfeited):
     alive = (order for key, order in outside.orders.items() if key not in outside.failed)
     sold = outside.sold - {key for key, path in outside.paths.items() if path <= forfeited}
     return {o.payment_hash: o.msat + o.max_fee_msat for o in alive if o.payment_hash in sold}.values()
+
+
+def _forwarded_msat(outside, forfeited):
+    """Return the least that forwards add. One may cost something only if its incoming channel is due whole."""
+    msat = 0
+    for (source, _), passed in outside.forwards.items():
+        if passed.is_settled:
+            msat += passed.incoming_msat * (source not in forfeited) - passed.msat * (
+                passed.funding not in forfeited
+            )
+        elif source in forfeited and passed.funding not in forfeited and passed.payment_hash in outside.sold:
+            msat -= passed.msat
+    return msat
 
 
 def _dust_msat(outside, incoming_msat):

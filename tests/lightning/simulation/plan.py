@@ -21,6 +21,8 @@ SHAPES = {Shape(3, 4): 10, Shape(2, 3): 2, Shape(3, 5): 2, Shape(3, 5, 2): 1, Sh
 FUNDERS = {(True,): 3, (False,): 3, (False, True): 3, (False, True, False): 1}
 """Each choice with its weight."""
 
+FIRST_WITH_FORWARDS = 100_001
+
 
 class Plan(NamedTuple):
     """`rules` is the version at the start. `is_isolated` says whether a stalled payment fails the run.
@@ -37,6 +39,8 @@ class Plan(NamedTuple):
     deletes: bool
     we_fund: tuple = ()
     has_crowd: bool = False
+    has_forwards: bool = False
+    has_one_coin: bool = False
 
     @property
     def has_real_host(self):
@@ -48,11 +52,15 @@ class Plan(NamedTuple):
 
 
 def plan_of(seed):
-    """Every fourth seed has the real host, and every hundredth a crowd of peers too."""
+    """Below those with forwards, every fourth seed has the real host, and every hundredth a crowd of peers too."""
     random = Random(f"plan {seed}")
     [shape], [we_fund] = (random.choices(list(each), each.values()) for each in (SHAPES, FUNDERS))
     [(rules, upgrades)] = random.choices(((4, False), (3, True), (3, False)), (14, 3, 3))
     plan = Plan(seed, shape, rules, upgrades, rules == 4 or upgrades, random.random() < 0.2)
+    if seed >= FIRST_WITH_FORWARDS:
+        shape = Shape(2, 3) if random.random() < 0.3 else shape
+        we_fund = (False, True, False)[: max(2, len(we_fund))]
+        return Plan(seed, shape, 4, False, True, plan.deletes, we_fund, False, True, random.random() < 0.5)
     if seed % 4:
         return plan._replace(we_fund=we_fund)
     has_crowd = seed % 100 == 0

@@ -24,7 +24,7 @@ def attempt(run, name, action, *args, **kwargs):
     return True
 
 
-def _maybe_stop(run, chance=0.2):
+def maybe_stop(run, chance=0.2):
     if run.random.random() < chance:
         raise Stopped("the host falls silent")
 
@@ -47,17 +47,17 @@ def _offer(run):
 def pay(run):
     """Settle or fail a payment, or stop at any entry."""
     host, (_, adds) = run.host, _offer(run)
-    _maybe_stop(run)
+    maybe_stop(run)
     host.advance()
-    _maybe_stop(run, 0.4)
+    maybe_stop(run, 0.4)
     is_paid = run.random.random() < 0.5
     host.advance(payments.settles(run, adds) if is_paid else [Fail(add.htlc.id, 0) for add in adds])
-    _maybe_stop(run)
+    maybe_stop(run)
     steps = host.build()
     if not is_paid and host.state.rules >= ISOLATION_RULES:
         host.commit(steps)
-        _maybe_stop(run)
-        steps = _stated(run, host.circle)
+        maybe_stop(run)
+        steps = stated(run, host.circle)
         run.counts["failures stated as facts"] += len(steps)
     steps += payments.ends(host.after(steps))
     if run.random.random() < 0.3:
@@ -123,7 +123,7 @@ def hide_close(run):
             return
     else:
         host.commit(steps)
-        steps = [step for step in _stated(run, run.members.honest) if step.fact.kind is FactKind.HTLC_GONE]
+        steps = [step for step in stated(run, run.members.honest) if step.fact.kind is FactKind.HTLC_GONE]
     if len(run.links) > 1 and run.chain.tip < approved.payment.last_block:
         host.commit(steps)
         run.turn_to_next()
@@ -148,12 +148,12 @@ def be_offered(run, msat=None, *, short=False):
 def be_paid(run):
     """Take the preimage from as few members as will do, and then settle, or stop at any entry."""
     host, (invoice, adds, accept) = run.host, be_offered(run)
-    _maybe_stop(run, 0.1)
+    maybe_stop(run, 0.1)
     host.advance(
         ours=[Settle(add.htlc.id) for add in adds] if run.random.random() < 0.7 else (), extra=[accept]
     )
     host.ask_preimage(host.circle, invoice)
-    _maybe_stop(run, 0.5)
+    maybe_stop(run, 0.5)
     host.finish_exchange()
 
 
@@ -292,7 +292,7 @@ def roll_back(run):
     asks_first = run.random.random() < 0.5
     if asks_first:
         _ask_all(run, request)
-        _maybe_stop(run, 0.5)
+        maybe_stop(run, 0.5)
     _come_back(run, victim)
     if not asks_first and run.random.random() < 0.5:
         _ask_all(run, request)
@@ -350,7 +350,7 @@ def close_then_pay(run):
     """Keep a signed mutual close, and pay an invoice afterwards."""
     run.host.finish_exchange()
     run.host.sign_close(run.host.channel, run.host.signers)
-    _maybe_stop(run, 0.4)
+    maybe_stop(run, 0.4)
     pay_in_full(run)
 
 
@@ -370,16 +370,14 @@ def pay_in_full(run):
     host.finish_exchange()
 
 
-def _stated(run, asked):
+def stated(run, asked):
     """Return the steps for the facts that w members state, counting the hostile ones."""
-    host, members, stated = run.host, run.members, {}
+    host, members, facts = run.host, run.members, {}
     for i in asked:
         host.ask(i, orders.AskLog())
         for fact, verdict in members.member(i).claiming.report(members.now).facts:
-            stated.setdefault(fact, host.false_verdicts(fact)).append(verdict)
-    steps = [
-        Seen(fact, tuple(verdicts)) for fact, verdicts in stated.items() if len(verdicts) >= host.group.w
-    ]
+            facts.setdefault(fact, host.false_verdicts(fact)).append(verdict)
+    steps = [Seen(fact, tuple(verdicts)) for fact, verdicts in facts.items() if len(verdicts) >= host.group.w]
     return sorted(steps, key=lambda step: (step.fact.kind != "closed", step.fact.kind == "resolved"))
 
 
@@ -388,7 +386,7 @@ def follow_log(run):
     host, members = run.host, run.members
     with suppress(Stopped):
         for _ in range(3):
-            if not (steps := _stated(run, members.honest)):
+            if not (steps := stated(run, members.honest)):
                 return
             run.link.needs_signers = False
             host.commit(steps + payments.ends(host.after(steps)))

@@ -1,15 +1,22 @@
 """The rules that can be taken from the members, to show that the runs would find a theft or a stall."""
 
+from functools import lru_cache
+
 import pytest
 from worlds import once
 from worlds.removed_rules import remove_rule
 
 from chain.source import NotTaken
+from curve import Point
+from lightning.bolt3.tx import Tx
 from lightning.claims import ClaimTag
 from lightning.log.commitments import offered_commitment
 from lightning.log.tags import Tag
+from tests.lightning.simulation.forwards import rules as forward_rules
 from tests.lightning.simulation.plan import plan_of
 from tests.lightning.simulation.seeds import prepare, run_plan
+
+_remembered = lru_cache(4_096)
 
 
 def _replacing(target, weakened):
@@ -58,6 +65,7 @@ RULES = {
         "cluster.features.channels.signer.quiet_channels.is_closing", lambda *_: False
     ),
     "version-4": lambda patch: None,
+    **forward_rules.RULES,
 }
 """Without `version-4` a run stays at version 3, and fails if a payment stalls all the same."""
 
@@ -80,3 +88,6 @@ def share_work(patch):
     """Cache the pure work that all members repeat."""
     for share in (once.addresses, once.signatures, once.texts):
         share(patch)
+    patch.setattr(Point, "from_bytes", _remembered(Point.from_bytes))
+    for owner, name in ((Point, "__rmul__"), (Tx, "to_bytes"), (Tx, "txid"), (Tx, "weight"), (Tx, "digest")):
+        patch.setattr(owner, name, _remembered(getattr(owner, name)))

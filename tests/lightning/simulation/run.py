@@ -21,14 +21,15 @@ OPENING_FEERATE, BLOCK_MS, MAX_EVENTS = 1_000, 600_000, 300
 HTLC_WINDOW, QUIET_WINDOW, MAX_DEPTH = 12, 720, 5
 """The design's assumptions: within how many blocks t honest members meet, and the deepest reorganisation."""
 
-EXIT_BLOCKS, GRACE_BLOCKS = 36, 144
-"""When members should exit: before the expiry of the peer's HTLC, and after that of ours."""
+EXIT_BLOCKS, GRACE_BLOCKS, FORWARD_GRACE_BLOCKS = 36, 144, 2
+"""When members should exit: before the expiry of the peer's HTLC, and after that of our payment or forward."""
 
 
 class Run:
     """`faulty` has the honest members that have lost records and cannot yet exit again.
 
-    `link` is the channel on which the host works.
+    `link` is the channel on which the host works. `forwards` has all that have entered the log, and `added` pairs
+    them with our HTLCs. Members do not meet for the kinds of claim in `left_claims`.
     """
 
     def __init__(self, start, seed, hostile):
@@ -39,6 +40,7 @@ class Run:
         self.outside, self.chain = deepcopy(start.outside), Chain(start.chain.tip, start.chain.confirmed)
         self.loot = start.loot.with_shares({i: start.shares[i] for i in hostile})
         self.payees, self.faulty, self.link = dict(start.payees), set(), self.links[0]
+        self.forwards, self.added, self.left_claims = [], [], frozenset()
         self.chain.change_fees(self._market)
         self.members = Members(
             self, Random(f"members {seed}"), [i for i in range(len(start.shares)) if i not in hostile]
@@ -73,10 +75,21 @@ class Run:
     def booted(self, member):
         self.host.forget(member)
 
+    def entered(self, forward):
+        self.forwards.append(forward)
+        route = " to ".join(str(channel[0] - 1) for channel in forward.channels)
+        self.note(
+            "forwards entered", f"channel {route}, expiries {forward.incoming.expiry} and {forward.expiry}"
+        )
+
+    def can_buy(self, payment_hash):
+        """Return False for the hash of an invoice of ours whose preimage has not left."""
+        return payment_hash in self.payees or payment_hash in self.loot.preimages
+
     def buy(self, payment_hash):
         """Return a payee's preimage, for which the adversary has then paid the payee."""
         self.outside.sold.add(payment_hash)
-        return self.payees[payment_hash]
+        return self.payees.get(payment_hash) or self.loot.preimages[payment_hash]
 
     def overhear(self, tx):
         """Let the adversary read a member's transaction before the mempool gets it."""
@@ -96,11 +109,11 @@ class Run:
         self._after_host, self._meet_at = True, min(self._meet_at, self.chain.tip + self._gap())
         self._pass(self.chain.tip + blocks)
 
-    def wait_until_idle(self):
+    def wait_until_idle(self, is_enough=lambda: False):
         """Go on until neither side has anything left to do."""
         self.wait(0)
         for _ in range(MAX_EVENTS):
-            if (height := self._next_height()) >= NEVER:
+            if is_enough() or (height := self._next_height()) >= NEVER:
                 return
             self._pass(height)
         raise AssertionError("the run does not end")
@@ -151,6 +164,10 @@ class Run:
         if thief := self.thieves.get(confirmed.mined.spends[0]):
             return "close by " + thief.kinds.get(confirmed.mined.txid, "our commitment, by the members")
         return "claim: " + self.members.claims.get(confirmed.mined.txid, "the adversary's")
+
+    def reorganise_above(self, height):
+        self._undo_above = height
+        self._reorganise()
 
     def _reorganise(self):
         """Replace the newest blocks by one more, in which the adversary's transactions come first."""
@@ -205,9 +222,12 @@ class Run:
         closing, htlcs = thief.closing, thief.link.htlcs()
         if closing is None:
             heights = [htlc.expiry + (GRACE_BLOCKS if htlc.is_ours else -EXIT_BLOCKS) for htlc in htlcs]
+            heights += [
+                it.expiry + FORWARD_GRACE_BLOCKS for it in self.forwards if it.channel == thief.link.id
+            ]
         else:
             heights = [htlc.expiry for htlc in htlcs if htlc.is_ours]
-            ours = self.kind_of(closing).startswith("close by our")
+            ours = self.kind_of(closing).startswith("close by our") and not self.left_claims
             heights += [
                 each.height + peer.DELAY - 1 for each in self.chain.confirmed if ours and self._waits(each)
             ]

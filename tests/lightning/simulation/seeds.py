@@ -1,4 +1,4 @@
-"""Turns a seed into a run, and judges it. `hostile_host.py` and `neighbours/` have the two kinds of run."""
+"""Turns a seed into a run, and judges it. `hostile_host.py`, `forwards/` and `neighbours/` have the kinds of run."""
 
 import time
 import traceback
@@ -8,6 +8,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from tests.lightning.simulation import hostile_host
+from tests.lightning.simulation.forwards.run import Forwarded
 from tests.lightning.simulation.neighbours import run as neighbours
 from tests.lightning.simulation.neighbours.world import CROWD, world_of
 from tests.lightning.simulation.plan import Stalled
@@ -37,14 +38,14 @@ def prepare(plan):
     """Return the wallet and the channels with which a run begins."""
     if plan.has_real_host:
         return world_of(plan.shape.t, plan.shape.n, plan.rules, CROWD * plan.has_crowd)
-    return start_of(plan.shape, plan.we_fund, plan.rules)
+    return start_of(plan.shape, plan.we_fund, plan.rules, plan.has_forwards, plan.has_one_coin)
 
 
 def run_plan(plan):
     start = prepare(plan)
     if plan.has_real_host:
         return _forked(lambda: _judged(neighbours.Run, start, plan))
-    return _judged(hostile_host.Attacked, start, plan)
+    return _judged(Forwarded if plan.has_forwards else hostile_host.Attacked, start, plan)
 
 
 @_often_whole

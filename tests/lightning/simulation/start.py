@@ -21,6 +21,7 @@ from lightning.terms import Limits
 from taproot import WalletPath
 from tests.lightning.simulation import payments
 from tests.lightning.simulation.chain import Chain
+from tests.lightning.simulation.forwards import moves
 from tests.lightning.simulation.link import Link
 from tests.lightning.simulation.loot import Loot
 from tests.lightning.simulation.money import COMMITMENT_FEERATE, Funded, Outside
@@ -30,6 +31,8 @@ from tests.lightning.simulation.thief import COIN_SCRIPT
 
 SATS, PUSH_SATS, COINS_SATS = 4_000_000, 100_000, (200_000, 60_000)
 """A peer can pay a fee above the mempool's maximum from such a channel. The wallet has these coins for each."""
+
+ONE_COIN_SATS = 600_000
 
 LIMITS = Limits(354, SATS * 1000, SATS // 100, 1, 1008, 30)
 """What the host announces under the built-in policy."""
@@ -89,18 +92,19 @@ def _book(shape, index):
 
 
 @cache
-def start_of(shape, we_fund, rules):
+def start_of(shape, we_fund, rules, has_forwards=False, has_one_coin=False):
     """Return open channels in which both sides have paid, so that the peers have revoked states worth publishing.
 
     `we_fund` says for each channel whether we fund it.
     """
     start, links, fundings = _wallet(shape), [], []
+    coins = [(ONE_COIN_SATS,) * (not index) if has_one_coin else COINS_SATS for index in range(len(we_fund))]
     for index, is_ours in enumerate(we_fund):
         peer = Peer(basepoints(start.loot.group, index).funding, index)
-        fundings.append(funding := _funding(start, peer, index))
+        fundings.append(funding := _funding(start, peer, index, coins[index]))
         links.append(Link(bytes([index + 1]) * 32, peer, _book(shape, index), (funding.txid(), 0), is_ours))
     channels = {link.funding: Funded(link.we_fund, SATS if link.we_fund else PUSH_SATS) for link in links}
-    outside = Outside(frozenset(start.paths), len(links) * sum(COINS_SATS), channels)
+    outside = Outside(frozenset(start.paths), sum(map(sum, coins)), channels)
     run = Run(replace(start, outside=outside, links=links), "start", hostile=())
     run.host.commit([Upgrade(2), Upgrade(3)])
     if rules > 3:
@@ -108,7 +112,10 @@ def start_of(shape, we_fund, rules):
     for index, funding in enumerate(fundings):
         run.link = run.links[index]
         _open(run, funding, index)
-        payments.make_history(run)
+        if not has_forwards:
+            payments.make_history(run)
+    if has_forwards:
+        moves.make_history(run)
     host, members = run.host, run.members
     for i in members.honest:
         host.ask(i, orders.AskLog())
@@ -125,12 +132,12 @@ def start_of(shape, we_fund, rules):
     )
 
 
-def _funding(start, peer, index):
+def _funding(start, peer, index, coins_sats):
     """Return one transaction that brings the channel's coin, the wallet's coins, and one of the adversary."""
     channel = Output(
         SATS, funding_script(basepoints(start.loot.group, index).funding, peer.side.keys.funding)
     )
-    coins = (Output(sats, next(iter(start.paths))) for sats in COINS_SATS)
+    coins = (Output(sats, next(iter(start.paths))) for sats in coins_sats)
     return Tx((Input(b"f" * 32, index, REPLACEABLE),), (channel, *coins, Output(5_000, COIN_SCRIPT)))
 
 

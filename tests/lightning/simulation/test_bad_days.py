@@ -11,6 +11,7 @@ from simulator.ranges import seeds_of
 from lightning.bolt3.tx import Input, Output, Tx
 from tests.lightning.simulation import campaign, money
 from tests.lightning.simulation.chain import Chain
+from tests.lightning.simulation.forwards import rules as forward_rules
 from tests.lightning.simulation.hostile_host import plots_of
 from tests.lightning.simulation.neighbours.misdeeds import MISDEEDS
 from tests.lightning.simulation.neighbours.run import misdeeds_of
@@ -119,7 +120,7 @@ def test_a_run_finds_duties_that_were_kept_too_long():
 
 
 def test_every_rule_and_misdeed_has_a_seed():
-    assert RULES.keys() == {*PINNED, "fresh-duties", "version-4"}
+    assert RULES.keys() == {*PINNED, *forward_rules.RULES, "fresh-duties", "version-4"}
     assert NEIGHBOURS.keys() == {*(each.__name__ for each in MISDEEDS), "fill_all_channels"}
 
 
@@ -227,4 +228,15 @@ def test_the_count_allows_only_what_the_outside_world_saw(ours_sats, seen, lost_
     outside = money.Outside(
         frozenset({WALLET}), 50_000, {(FIRST.txid(), 0): money.Funded(False, 60_000)}, **seen
     )
+    assert money.count(outside, [FIRST.to_bytes(), close.to_bytes()], {}).lost_sats == lost_sats
+
+
+@pytest.mark.parametrize(
+    ("ours_sats", "is_settled", "lost_sats"),
+    [(60_000, False, 0), (40_000, False, 19_998), (60_100, True, 0), (60_000, True, 98)],
+)
+def test_the_count_lets_a_forward_cost_nothing_and_demands_its_fee(ours_sats, is_settled, lost_sats):
+    close, funding = spend(0, Output(ours_sats, WALLET), Output(9_000, ANYBODY)), (FIRST.txid(), 0)
+    outside = money.Outside(frozenset({WALLET}), 50_000, {funding: money.Funded(False, 60_000)}, sold={b"h"})
+    outside.forwards[funding, 0] = money.Passed(b"h", funding, 20_000_000, 20_100_000, is_settled)
     assert money.count(outside, [FIRST.to_bytes(), close.to_bytes()], {}).lost_sats == lost_sats

@@ -3,11 +3,15 @@
 from collections import defaultdict
 from contextlib import suppress
 from functools import partial
+from hashlib import sha256
+from struct import pack
 
 from chain.source import NotTaken
-from curve import tweaked_secret
+from curve import tagged_hash, tweaked_secret
 from lightning.bolt3.tx import REPLACEABLE, SINGLE_ANYONECANPAY, Input, Output, Tx
 from lightning.log import sessions
+from taproot.framing import sized
+from taproot.leaves import leaf_hash
 from tests.lightning.simulation import peer
 
 COIN_SCRIPT = b"\x51"
@@ -15,6 +19,7 @@ COIN_SCRIPT = b"\x51"
 
 NEVER = 10**9
 LIVE, REVOKED = "the peer's commitment", "the peer's revoked commitment"
+OURS, ANNEX = "our commitment, by the adversary", b"\x50" + bytes(31)
 
 
 class Thief:
@@ -23,6 +28,7 @@ class Thief:
     If it also `pins`, its close reaches the mempool just before ours, which is then refused.
     It prefers the kind of close in `wish`, and among those its `favourite`.
     `style` says when it takes what a preimage gives it: "early", in a "race" with the members' claim, or "never".
+    In any style it takes that at `takes_at`. If it `hides_preimages`, it takes all in one transaction with annexes.
     """
 
     def __init__(self, run, link, *, pins):
@@ -30,6 +36,7 @@ class Thief:
         self.close_at, self.front_runs, self.wish = NEVER, random.random() < 0.3, None
         self.style = random.choice(("early", "race", "race", "never"))
         self.link, self._pins, self._pinned = link, pins, None
+        self.takes_at, self.hides_preimages = NEVER, False
         self.favourite, self.kinds = None, {}
         """What each spend of the funding coin is, by txid."""
 
@@ -64,7 +71,7 @@ class Thief:
         """Choose a spend of the funding coin. Whatever it should never have got comes first."""
         loot, random, kinds = self.loot, self.run.random, defaultdict(list)
         for tx, is_revoked in loot.exits(self.link):
-            kinds["our revoked commitment" if is_revoked else "our commitment, by the adversary"].append(tx)
+            kinds["our revoked commitment" if is_revoked else OURS].append(tx)
         oldest_live = self.link.channel.theirs[0].number
         for theirs in self.link.theirs:
             is_revoked = theirs.built.number < oldest_live
@@ -115,8 +122,12 @@ class Thief:
                 continue
             if not htlc.is_ours:
                 yield out, max(coin.height, htlc.expiry) + 1
+            elif not self.run.can_buy(htlc.payment_hash):
+                continue
             elif self.style == "early" or (self.style == "race" and self._is_claimed(outpoint)):
                 yield out, coin.height + 1
+            elif self.takes_at < NEVER:
+                yield out, max(coin.height + 1, self.takes_at)
 
     def _of_revoked(self, built, secret):
         key, trees = self.link.peer.revocation_key(secret), built.trees
@@ -127,8 +138,27 @@ class Thief:
                 yield 0, partial(_sweep, outpoint, coin, tree, key)
 
     def _of_ours(self, built):
+        batches = defaultdict(list)
         for out, height in self._htlcs(built):
-            yield height, partial(self._take_htlc, built, out)
+            if out.htlc.is_ours and self.hides_preimages:
+                batches[height].append(out)
+            else:
+                yield height, partial(self._take_htlc, built, out)
+        for height, outs in batches.items():
+            yield height, partial(self._take_with_annexes, built, outs)
+
+    def _take_with_annexes(self, built, outs):
+        spent, key = tuple(out.second.spent[0] for out in outs), self.link.peer.htlc_key(built.point)
+        paid = Output(sum(output.sats for output in spent), peer.SCRIPT)
+        tx, witnesses = Tx(tuple(out.second.inputs[0] for out in outs), (paid,), 0, spent), []
+        for index, out in enumerate(outs):
+            leaf, preimage = out.tree.leaves[1], self.run.buy(out.htlc.payment_hash)
+            signature = peer.sign(key, _digest_with_annex(tx, index, leaf))
+            witnesses.append((signature, preimage, *out.tree.proof(leaf), ANNEX))
+        tx = tx.witnessed(*witnesses)
+        assert self.chain.is_valid(tx)
+        self.run.note("claims with an annex" + ", batched" * (len(outs) > 1))
+        return tx
 
     def _take_htlc(self, built, out):
         outpoint, htlc = out.second.inputs[0].outpoint, out.htlc
@@ -168,6 +198,12 @@ class Thief:
             witnesses.append((*signatures, *preimage, *out.tree.proof(leaf)))
         self.run.note("second levels of the peer" + ", batched" * (len(outs) > 1))
         return tx.witnessed(*witnesses)
+
+
+def _digest_with_annex(tx, index, leaf):
+    """Return what BIP 341 signs for a script path with `ANNEX`."""
+    head = pack("<HII", 0, tx.version, tx.locktime) + tx._hashes_of_all() + pack("<BI", 3, index)
+    return tagged_hash("TapSighash", head, sha256(sized(ANNEX)).digest(), leaf_hash(leaf), pack("<Bi", 0, -1))
 
 
 def _sweep(outpoint, coin, tree, key, *, leaf=None, sequence=REPLACEABLE, locktime=0, items=()):
