@@ -34,6 +34,7 @@ from chain.wire import TextConnection
 from taproot import Network
 
 _TXS_AT_ONCE = 50
+_MOST_BTC = 21_000_000
 
 _SATS_KVB = 100_000
 """The factor that converts BTC/kvB to sat/vB."""
@@ -179,6 +180,8 @@ class Electrum(Server):
         """Return the server's fee rate estimate (sat/vB) for confirmation within six blocks, or 0 if it has none."""
         [reply] = self._session.results([("blockchain.estimatefee", [6])])
         with parsing_reply(self.where):
+            if float(reply) > _MOST_BTC:
+                raise ValueError("its fee estimate is impossible")
             return max(0.0, float(reply) * _SATS_KVB)
 
     def least_rate_kvb(self) -> int:

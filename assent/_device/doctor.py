@@ -21,7 +21,13 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
-from assent._device.channels.checks import channel_problems, client_problems, host_problems, renewal_problems
+from assent._device.channels.checks import (
+    channel_problems,
+    client_problems,
+    host_problems,
+    loop_problems,
+    renewal_problems,
+)
 from assent._device.checklist import Check, open_checks
 from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.own_addresses import wallet_with
@@ -91,6 +97,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems += [problem for problem in host_problems(datadir) if problem not in problems]
     client = datadir if config.is_client_or_viewer else datadir.beside("client")
     problems += renewal_problems(client)
+    problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)

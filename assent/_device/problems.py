@@ -81,6 +81,10 @@ class ProblemCode(StrEnum):
     CHANNEL_UPDATES_STOPPED = "channel-updates-stopped"
     CHANNEL_UPGRADE_WAITS = "channel-upgrade-waits"
     CHANNELS_UNCHECKED = "channels-unchecked"
+    LOOP_OUT_AT_RISK = "loop-out-at-risk"
+    LOOP_OUT_FAILING = "loop-out-failing"
+    LOOP_OUT_LOST = "loop-out-lost"
+    LOOP_OUT_UNSERVED = "loop-out-unserved"
     RENEWAL_UNFINISHED = "renewal-unfinished"
 
     @property

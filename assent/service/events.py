@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.errors import ClusterError
 
 __all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
@@ -43,6 +43,18 @@ class ChannelsChecked(Event, frozen=True):
     def describe(self) -> str:
         """Return the number of findings."""
         return f"wallet {self.health.wallet}: {len(self.health.findings)} findings about channels"
+
+
+class LoopOutsChecked(Event, frozen=True):
+    """The findings about a wallet's stored loop outs, or about the automatic start if `wallet` is empty."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    wallet: str
+    findings: tuple[ChannelFinding, ...]
+
+    def describe(self) -> str:
+        """Return the number of findings."""
+        return f"{len(self.findings)} findings about loop outs"
 
 
 class StatusChanged(Event, frozen=True):

@@ -11,6 +11,7 @@ import time
 from collections.abc import Sequence
 from itertools import takewhile
 
+from assent._client.channels.loop_out.findings import AUTO_KEY, FAILING
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, list_loop_outs
 from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
 from assent._client.channels.overview import channel_wallet_ids, fetch_channel_wallet
@@ -23,7 +24,7 @@ from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Progress, ignore
-from assent.service.events import LoopOutStarted, ServiceTrouble
+from assent.service.events import LoopOutsChecked, LoopOutStarted, ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.errors import ConfigError, Refused
 from cluster.io.storage.datadir import DataDir
@@ -34,6 +35,7 @@ from cluster.protocol.records.payments import PaymentKind
 __all__ = ["is_short", "keep_receivable", "may_follow", "start_if_due"]
 
 _LOOK_EVERY_S, _REGTEST_LOOK_EVERY_S, _LONGEST_RETRY_S = 60.0, 2.0, 3600.0
+_QUIET_TRIES = 2
 _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 3_600_000, 7 * 86_400_000
 
 
@@ -51,7 +53,8 @@ def keep_receivable(
         except Exception as error:
             retry.postpone()
             retry.report(progress, ServiceTrouble.of("automatic loop out", error))
-            retry.wait()
+        progress(LoopOutsChecked("", (FAILING,) if retry.tries > _QUIET_TRIES else ()))
+        retry.wait()
 
 
 def start_if_due(datadir: DataDir, keys: ConnectionKeys, config: LoopOutConfig) -> LoopOut | None:
@@ -72,7 +75,7 @@ def start_if_due(datadir: DataDir, keys: ConnectionKeys, config: LoopOutConfig) 
             if not is_short(fetch_channel_wallet(datadir, keys, names[0]).channels, config.below_sats):
                 return None
             wish = LoopWish(config.amount_sats, config.provider, max_cost_sats=config.max_cost_sats)
-            order = Order(PaymentKind.INVOICE, key=f"auto-{os.urandom(8).hex()}", front_end="service")
+            order = Order(PaymentKind.INVOICE, key=AUTO_KEY + os.urandom(8).hex(), front_end="service")
             return start_loop_out(PaymentCommand(wallet, lambda: client), wish, order)[0]
 
 

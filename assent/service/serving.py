@@ -69,12 +69,13 @@ def serve(
             keys = party.keys(seed)
             if party.roster is not None:
                 check_member(party)
-        parts = OptionalParts(progress, datadir, keys)
+        board = StatusBoard(progress)
+        parts = OptionalParts(board.report, datadir, keys)
         parts.start()
         start_completing(progress, datadir, keys)
         requests = OpenRequests(progress, datadir, keys)
-        wallets = _Wallets(progress, datadir, keys, requests, parts)
-        start_following(progress, datadir, keys, lambda: parts.settings, wallets.board.channels)
+        wallets = _Wallets(progress, datadir, keys, requests, parts, board)
+        start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
         devices = DeviceRequests(progress, datadir, keys, wallets.roster)
 
         def answer(request: Request) -> Reply | Deferred:
@@ -161,6 +162,7 @@ class _Wallets:
         keys: Keys,
         requests: OpenRequests,
         parts: OptionalParts,
+        board: StatusBoard,
     ) -> None:
         self._parts = parts
         self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
@@ -170,7 +172,7 @@ class _Wallets:
         self._with_channels: set[bytes] = set()
         self._changed: set[bytes] = set()
         self._look_at_all_at = self._read_at = 0.0
-        self.board = StatusBoard(progress)
+        self.board = board
 
     def status(self) -> ServiceStatus:
         status = self.board.status(self._working.copy(), has_coordinator=self._requests.has_coordinator)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
 from assent._device.problems import ProblemCode
 from assent.events import Event, Progress
-from assent.service.events import ChainChecked, ChannelsChecked, ChannelsFollowed
+from assent.service.events import ChainChecked, ChannelsChecked, ChannelsFollowed, LoopOutsChecked
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
@@ -33,6 +33,7 @@ class StatusBoard:
         self._progress = progress
         self._wallets: dict[bytes, FollowedWallet] = {}
         self._channels: dict[str, tuple[float, ChannelHealth | None]] = {}
+        self._loops: dict[str, tuple[ChannelFinding, ...]] = {}
 
     def report(self, event: Event) -> None:
         """Note the result of a sync or of a check of channels, and pass any other event on."""
@@ -41,6 +42,9 @@ class StatusBoard:
             return
         if isinstance(event, ChannelsChecked):
             self._channels[event.health.wallet] = time.monotonic(), event.health
+            return
+        if isinstance(event, LoopOutsChecked):
+            self._loops[event.wallet] = event.findings
             return
         if not isinstance(event, ChainChecked):
             self._progress(event)
@@ -65,10 +69,18 @@ class StatusBoard:
         """Return the latest figures of each channel wallet, or a warning in place of old ones."""
         oldest_s = time.monotonic() - _CHECKED_FOR_S
         figures = (
-            health if at_s >= oldest_s else ChannelHealth(name, 0, 0, 1, findings=(_UNCHECKED,))
+            self._with_loops(
+                name, health if at_s >= oldest_s else ChannelHealth(name, 0, 0, 1, findings=(_UNCHECKED,))
+            )
             for name, (at_s, health) in list(self._channels.items())
         )
         return tuple(health for health in figures if health is not None)
+
+    def _with_loops(self, name: str, health: ChannelHealth | None) -> ChannelHealth | None:
+        if not (found := dict.fromkeys(self._loops.get(name, ()) + self._loops.get("", ()))):
+            return health
+        health = health or ChannelHealth(name, 0, 0, 1)
+        return replace(health, findings=(*health.findings, *found))
 
     def _of(self, wallet_id: bytes) -> FollowedWallet:
         return self._wallets.get(wallet_id, FollowedWallet())

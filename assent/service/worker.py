@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from assent._client.holdings import freshness
 from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.loop_outs import open_loops
+from assent._client.payment_state.loop_outs import all_loops, open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.swaps import has_unfinished_swaps
@@ -25,7 +25,7 @@ from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
 from assent._client.stamps import log_stamp
 from assent._client.state import SyncedWallet, backend_unreachable
-from assent.service.events import ChainChecked, ServiceTrouble, StatusChanged
+from assent.service.events import ChainChecked, LoopOutsChecked, ServiceTrouble, StatusChanged
 from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
@@ -160,6 +160,11 @@ class WalletWorker:
         if state.graph.is_current:
             find_frozen_coins(self._client, self._wallet, state)
         self._note(state)
+        if all_loops(ledger.book, 1):
+            from assent._client.channels.loop_out.findings import loop_findings
+
+            found = tuple(loop_findings(ledger, has_service=True))
+            self._wallet.progress(LoopOutsChecked(self._wallet.known.wallet.charter.name, found))
         numbers = {attempt.number for payment in state.holders() for attempt in payment.attempts}
         self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}
 

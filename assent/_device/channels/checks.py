@@ -7,7 +7,9 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from assent._client.channels.overview import stored_channel_wallets
+from assent._client.channels.overview import channel_wallet_ids, stored_channel_wallets
+from assent._client.records import wallets_of_client
+from assent._client.state import KnownWallet, stored_wallet
 from assent._device.monitoring.readings import device_parties, read_parties
 from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.problems import Problem, ProblemCode, Reminder
@@ -15,10 +17,21 @@ from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.status_replies import CoordinatorStatus
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
 
-__all__ = ["channel_problems", "client_problems", "host_problems", "only_from_host", "renewal_problems"]
+__all__ = [
+    "channel_problems",
+    "client_problems",
+    "host_problems",
+    "loop_problems",
+    "only_from_host",
+    "renewal_problems",
+]
+
+_OF_LOOPS = {ProblemCode.LOOP_OUT_AT_RISK, ProblemCode.LOOP_OUT_FAILING, ProblemCode.LOOP_OUT_LOST}
 
 _FROM_HOST = {
+    *_OF_LOOPS,
     ProblemCode.CHANNEL_AT_RISK,
     ProblemCode.CHANNEL_CLOSE_STUCK,
     ProblemCode.CHANNEL_HALTED,
@@ -72,8 +85,26 @@ def renewal_problems(client: DataDir) -> Iterator[Problem]:
                 )
 
 
+def loop_problems(client: DataDir) -> Iterator[Problem]:
+    """Yield the findings about the loop outs of this client, if there is one, also while no wallet service runs."""
+    if not any(client.path.glob("coins-*.sqlite3")):
+        return
+    with suppress(ClusterError):
+        with opened(client, "client") as party:
+            book = wallets_of_client(party)
+        for name in channel_wallet_ids(book):
+            from assent._client.channels.loop_out.findings import loop_findings
+
+            status = read_parties([client], needs_service=False)[0].status
+            served = status.channels if isinstance(status, ServiceStatus) else ()
+            yield from (problem for problem in channel_problems(served) if problem.code in _OF_LOOPS)
+            with suppress(ClusterError), stored_wallet(client, KnownWallet.of(book.wallets[name])) as wallet:
+                found = tuple(loop_findings(wallet.ledger, has_service=status is not None))
+                yield from channel_problems([ChannelHealth(name, 0, 0, 0, findings=found)])
+
+
 def only_from_host(health: ChannelHealth) -> ChannelHealth:
-    """Keep the findings that a member cannot make, since only the host talks to the peers."""
+    """Keep the findings that a member cannot make, since only the host talks to peers, and a client to providers."""
     return replace(health, findings=tuple(each for each in health.findings if each.code in _FROM_HOST))
 
 

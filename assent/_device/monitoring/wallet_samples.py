@@ -40,7 +40,7 @@ def wallet_samples(client: Reading) -> Iterator[Sample]:
         if isinstance(client.status, ServiceStatus):
             yield Sample("wallet_followed", known.wallet.wallet_id.hex() in client.status.wallets, (name,))
         try:
-            yield from _figures(client.datadir, name, known)
+            yield from _figures(client.datadir, name, known, has_service=client.status is not None)
         except _READ_ERRORS:
             is_readable = False
     yield Sample("wallets_readable", is_readable)
@@ -65,10 +65,15 @@ def _wallets_with(root: Path, network: str, databases: frozenset[Path]) -> dict[
     }
 
 
-def _figures(datadir: DataDir, name: str, known: KnownWallet) -> Iterator[Sample]:
+def _figures(datadir: DataDir, name: str, known: KnownWallet, *, has_service: bool) -> Iterator[Sample]:
     with stored_wallet(datadir, known) as wallet:
         for sample in (*_payments(wallet), *_coins(wallet), *_forwards(wallet)):
             yield sample._replace(labels=(name, *sample.labels))
+        if not has_service and is_channel_wallet(known.wallet.charter):  # a service reports these itself
+            from assent._client.channels.loop_out.findings import loop_findings
+
+            found = {(name, it.code, it.severity) for it in loop_findings(wallet.ledger, has_service=False)}
+            yield from (Sample("channel_finding", 1, labels) for labels in sorted(found))
         # This comes last, so that an invalid service.yaml hides nothing else.
         yield Sample("webhook_backlog", webhook_backlog(wallet.book, read_service_config(datadir)), (name,))
 

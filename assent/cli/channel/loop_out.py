@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.channels.loop_out.following import follow_loop_out
+from assent._client.channels.loop_out.following import WHOLE_WAIT, follow_loop_out
 from assent._client.channels.loop_out.results import LoopOut, find_loop_out, list_loop_outs
 from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
 from assent._client.payments.command import PaymentCommand
@@ -40,7 +40,11 @@ __all__ = ["loop_out", "loop_outs"]
     "--again", is_flag=True, help="Start another, although an equal one has succeeded or is failing."
 )
 @click.option(
-    "--wait", default="6h", show_default=True, metavar="DURATION", help="How long to wait for the coins."
+    "--wait",
+    default=WHOLE_WAIT,
+    show_default=True,
+    metavar="DURATION",
+    help="How long to wait for the coins.",
 )
 @yes_option
 def loop_out(
@@ -110,7 +114,7 @@ def loop_outs(call: Call, *, name: str | None, wallet: str, wait: str | None) ->
 
 
 def _follow(call: Call, command: PaymentCommand, shown: LoopOut) -> None:
-    resume = f"assent channel loop-outs {shown.id[:12]} --wait 6h"
+    resume = f"assent channel loop-outs {shown.id[:12]} --wait {WHOLE_WAIT}"
     call.output.interruption_advice = f"nothing was undone; `assent run` or `{resume}` must finish it"
     _give(call, follow_loop_out(command, shown))
 

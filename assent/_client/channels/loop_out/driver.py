@@ -22,7 +22,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
 from assent._client.payment_state.reporting import Reporter
 from assent._client.state import SyncedWallet, backend_unreachable
-from chain.source import ChainFault, NoEvidence, Tip
+from chain.source import ChainFault, ChainTx, NoEvidence, Tip
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.log import Body
@@ -64,10 +64,13 @@ def store_awaited(ledger: Ledger, loop: LoopOutRecord, text: str) -> None:
 
 
 class LoopDriver:
-    """Drives all open loop outs of a wallet. Call `step` after each sync."""
+    """Drives all open loop outs of a wallet. Call `step` after each sync.
 
-    def __init__(self, wallet: SyncedWallet, keys: ConnectionKeys) -> None:
-        self._wallet, self._key = wallet, sealing_key(keys)
+    A command names the `only` one whose preimage it may reveal, since it will not stay for the others' claims.
+    """
+
+    def __init__(self, wallet: SyncedWallet, keys: ConnectionKeys, only: bytes = b"") -> None:
+        self._wallet, self._key, self._only = wallet, sealing_key(keys), only
         self._drivers: dict[bytes, _Claimer] = {}
 
     def step(self) -> list[ClusterError]:
@@ -76,6 +79,7 @@ class LoopDriver:
         self._drivers = {
             loop.payment: known.get(loop.payment) or _Claimer(self._wallet, self._key, loop)
             for loop in open_loops(self._wallet.book)
+            if loop.claims or loop.failure or self._only in {b"", loop.payment}
         }
         for claimer in self._drivers.values():
             try:
@@ -104,13 +108,31 @@ class _Claimer:
             inputs = loop, payment.channel, payment.stop, wallet.backend_and_tip, time.monotonic() // _AGAIN_S
             if inputs == self._handled:
                 return
-            self._loop, outputs = loop, self._watch.outputs(source, tip)
+            self._loop, fault = loop, None
+            try:
+                outputs = self._watch.outputs(source, tip)
+            except (
+                ChainFault
+            ) as error:  # a provider can cause this, by paying the script too often for a server
+                fault, outputs = error, self._last_claimed()
+                wallet.disconnect()
+                wallet.read_blocks()
             # A client that was restored from a copy may have claimed without a record of it.
             if loop.claims or self._is_paid(payment.channel) or self._unrecorded(outputs):
                 self._follow_claim(outputs, tip, payment.channel)
             else:
                 self._await_lockup(next(iter(outputs), None), tip, payment.channel, payment.stop)
             self._handled = inputs
+            if fault:
+                raise fault
+
+    def _last_claimed(self) -> list[Locked]:
+        """Return the output of the newest claim as the record has it, unless it is known to be gone."""
+        if not self._loop.claims or self._loop.failure:
+            return []
+        claim = self._loop.claims[-1]
+        tx = ChainTx(claim.coin[0], self._loop.lockup, (), (), 0)
+        return [Locked(claim.coin, claim.sats + claim.fee_sats, tx, claim.height)]
 
     def _is_paid(self, paying: ByChannel) -> bool:
         return sha256(paying.preimage).digest() == self._offer.payment_hash
@@ -120,15 +142,12 @@ class _Claimer:
     def _await_lockup(
         self, locked: Locked | None, tip: Tip, paying: ByChannel, stop: StopRecord | None
     ) -> None:
-        loop, now_ms = self._loop, self._ledger.now_ms()
-        if loop.failure:
+        if (loop := self._loop).failure:
             self._end_after(paying)
             return
         fee_sats = self._estimate_sats() if locked else 0
-        code, text = rules.obstacle(self._offer, locked, tip, now_ms // 1000, fee_sats) or (
-            "",
-            "",
-        )
+        now_ms = self._ledger.now_ms()  # after the last request, during which the device may have slept
+        code, text = rules.obstacle(self._offer, locked, tip, now_ms // 1000, fee_sats) or ("", "")
         may_be_out = paying.can_succeed and paying.progress != UNDECIDED
         is_late = self._offer.timeout - tip.height < SAFE_BLOCKS
         if stop is not None or paying.is_unproven:
@@ -140,7 +159,7 @@ class _Claimer:
             stop = StopRecord(now_ms, loop.payment, b"", StopReason.WITHDRAW, "")
             self._store(replace(loop, failure=code if may_be_out else "loop-not-sent"), stop)
         elif locked and not code and may_be_out:
-            self._claim(locked, tip)
+            self._claim(locked, tip, fee_sats)
         else:
             store_awaited(self._ledger, loop, text if locked or paying.progress == SENDING else "")
 
@@ -168,7 +187,14 @@ class _Claimer:
         elif mined:
             store_awaited(self._ledger, loop, f"the claim has {depth} of {DEPTH} confirmations")
         elif best and not best.spender and best.sats >= least_sats:
-            self._claim(best, tip)
+            # The client may have died before its only broadcast. A provider with the preimage would have refunded.
+            is_undecided = paying.can_succeed and paying.sent_msat is None and not self._is_paid(paying)
+            if len(loop.claims) == 1 and tip.height >= self._offer.timeout and is_undecided:
+                store_awaited(
+                    self._ledger, loop, "the timeout has passed, so the claim waits for the payment's end"
+                )
+            else:
+                self._claim(best, tip, self._estimate_sats())
         elif not self._is_gone(best, tip):
             store_awaited(self._ledger, loop, "the chain no longer shows the provider's coins unspent")
         elif loop.failure:
@@ -204,10 +230,10 @@ class _Claimer:
             return not is_ours and tip.height - best.spent_height + 1 >= DEPTH
         return tip.height > self._offer.timeout + _VANISHED_BLOCKS
 
-    def _claim(self, locked: Locked, tip: Tip) -> None:
+    def _claim(self, locked: Locked, tip: Tip, wanted_sats: int) -> None:
         loop, lockup = self._loop, self._watch.lockup
         last = next((claim for claim in reversed(loop.claims) if claim.coin == locked.coin), None)
-        fee_sats = rules.next_fee_sats(self._offer, locked, last, tip.height, self._estimate_sats())
+        fee_sats = rules.next_fee_sats(self._offer, locked, last, tip.height, wanted_sats)
         if (last is None or fee_sats != last.fee_sats) and not self._add_claim(locked, fee_sats, tip):
             return
         claim = rules.claim_tx(locked.coin, locked.sats - fee_sats, self._script)

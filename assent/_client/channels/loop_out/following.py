@@ -18,7 +18,10 @@ from assent._client.payments.waiting import LOOK_EVERY_S, has_service
 from assent.events import Event
 from cluster.errors import ClusterError, Waiting
 
-__all__ = ["LoopOutWaits", "follow_loop_out"]
+__all__ = ["WHOLE_WAIT", "LoopOutWaits", "follow_loop_out"]
+
+WHOLE_WAIT = "30d"
+"""This outlasts every timeout. A provider could time its lockup so that a shorter wait ends just after the claim."""
 
 _TURN_S, _PROOF_S = 2.0, 60.0
 """How long the host is heard between two looks at the chain at least, and how long a command stays for receipts."""
@@ -54,9 +57,12 @@ def follow_loop_out(command: PaymentCommand, shown: LoopOut) -> LoopOut:
     ledger, name = command.wallet.ledger, shown.id[:12]
     loop, payment = loop_of(ledger.book, bytes.fromhex(shown.id)), ledger.index.load(bytes.fromhex(shown.id))
     if shown.code and loop and payment and (error := failure_of(loop, payment)):
-        error.args = (f"loop out {name} has failed: {error}; {_CONSEQUENCES[shown.status]}",)
+        result = _CONSEQUENCES[shown.status]
+        if loop.claims and shown.status is LoopOutStatus.FAILING:
+            result = "the provider may have the preimage, and can then take the payment"
+        error.args = (f"loop out {name} has failed: {error}; {result}",)
     else:
-        advice = f"start `assent run`, or run `assent channel loop-outs {name} --wait 6h`"
+        advice = f"start `assent run`, or run `assent channel loop-outs {name} --wait {WHOLE_WAIT}`"
         if has_service(command.wallet):
             advice = "the wallet service finishes it"
         elif shown.status is LoopOutStatus.CLAIMING:
@@ -77,7 +83,7 @@ class _Follower:
 
     def run(self) -> LoopOut:
         """Take turns at the chain and the host, at least one each, and return the newest facts."""
-        driver, end_s = LoopDriver(self._wallet, self._client.keys), self._command.deadline
+        driver, end_s = LoopDriver(self._wallet, self._client.keys, self._id), self._command.deadline
         self._look(driver)
         while True:
             self._hear_host(time.monotonic() + max(_TURN_S, min(LOOK_EVERY_S, end_s - time.monotonic())))
