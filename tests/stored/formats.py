@@ -115,6 +115,8 @@ def _shape(kind, within=()):
             return f"{{{shape(kind.key_type)}: {shape(kind.value_type)}}}"
         case inspect.UnionType():
             return " | ".join(map(shape, kind.types))
+        case inspect.Metadata():
+            return shape(kind.type)
         case inspect.EnumType():
             return "/".join(str(member.value) for member in kind.cls)
         case _:

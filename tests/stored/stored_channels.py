@@ -36,7 +36,7 @@ class Reopened(Cluster):
         sample = self.sample = sample_of(release)
         [wallet] = ClientWallets.of(sample.seats["client"][0]).by_id.values()
         with patch("worlds.channels.made", lambda t, n: (sample.seats, sample.now, wallet, None)):
-            super().__init__(chain=_chain(sample))
+            super().__init__(chain=stored_chain(sample))
         self.channel_id = self.channel.id
         self.orders = [(sent.id, SignedMessage(*sent.request)) for sent in sample.sent]
 
@@ -44,15 +44,15 @@ class Reopened(Cluster):
         return self.sample.book, Book.read(self.sample.book, "regtest", self.group.key)
 
     def meet_peer(self):
-        self.peer = _peer(self.sample.peer)
+        self.peer = stored_peer(self.sample.peer)
         for sent in self.sample.sent[1:]:
-            _hold(self.peer, sent)
+            hold_again(self.peer, sent.invoice, sent.preimage)
         self.connect()
         self.wait(lambda: self.peer.is_live)
         return self
 
 
-def _chain(sample):
+def stored_chain(sample):
     chain = Chain()
     for height, raw in sample.mined:
         chain.tip = height - 1
@@ -62,9 +62,9 @@ def _chain(sample):
     return chain
 
 
-def _peer(stored):
+def stored_peer(stored, name=""):
     peer = BoltPeer()
-    fix_keys(peer)
+    fix_keys(peer, name)
     peer._offer, peer._hello = decode_message(stored.offer), decode_message(stored.hello)
     peer._begin(*stored.funding)
     peer.sent, peer.received = (list(map(decode_message, raw)) for raw in (stored.sent, stored.received))
@@ -78,11 +78,11 @@ def _peer(stored):
     return peer
 
 
-def _hold(peer, sent):
+def hold_again(peer, invoice, preimage):
     """Let the peer hold the HTLC of an open payment again."""
-    payable, network = read_payable(sent.invoice, "regtest"), peer.network
+    payable, network = read_payable(invoice, "regtest"), peer.network
     terms = InvoiceTerms(payable.msat, payable.payment_hash, payable.secret, 0, 0)
-    network.invoices[terms.payment_hash], network.is_holding = (peer.node_id, terms, sent.preimage), True
+    network.invoices[terms.payment_hash], network.is_holding = (peer.node_id, terms, preimage), True
     [add] = (
         u for u in peer.received if isinstance(u, UpdateAddHtlc) and u.payment_hash == terms.payment_hash
     )

@@ -56,6 +56,7 @@ CI = (
     "test_stored_formats.py::",
     "test_stored_names.py::",
     "test_stored_phone.py::",
+    "test_stored_routing.py::",
 )
 """`ci` runs every match of each."""
 

@@ -73,13 +73,14 @@ def peer_secret(label):
     return SecretScalar.from_bytes(tagged_hash("test/stored peer", label.encode()))
 
 
-def fix_keys(peer):
+def fix_keys(peer, name=""):
     """Give a new peer the keys that it has in every sample."""
-    peer._secrets, peer._seed = [peer_secret(str(i)) for i in range(5)], tagged_hash("test/stored seed")
+    peer._secrets = [peer_secret(f"{name}{i}") for i in range(5)]
+    peer._seed = tagged_hash(f"test/stored seed{name}")
     peer.keys = Basepoints(*(secret.point().to_bytes() for secret in peer._secrets))
-    peer.node_id = peer_secret("node").point().to_bytes()
+    peer.node_id = peer_secret(f"{name}node").point().to_bytes()
     if hasattr(peer, "network"):
-        peer.network = type(peer.network)(type(peer.network.first)(peer_secret("node")))
+        peer.network = type(peer.network)(type(peer.network.first)(peer_secret(f"{name}node")))
 
 
 def with_listeners_and_a_return():
