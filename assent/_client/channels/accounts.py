@@ -11,7 +11,6 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
 from cluster.features.channels.protocol.accounts import Settlement, as_it_stands, held_msat
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
-from cluster.protocol.messages.tails import HAS_FORWARDS, marked
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from lightning.log.state import Channel, Stage, State
 from lightning.views import Ending
@@ -105,7 +104,7 @@ def _certified(
     if channel.stage is Stage.CLOSED:
         claimed_msat = settlement.claimed_msat if settlement else known.claimed_msat if known else 0
     paid_msat = claimed_msat + sum(part.msat for held, part in parts if held.preimage)
-    account = replace(
+    return replace(
         known or ChannelAccountRecord(0, channel.id, (terms.txid, terms.vout), terms.sats, terms.we_fund),
         stage=_stage(channel, hosted),
         closing_index=proposal.closing_index,
@@ -113,10 +112,8 @@ def _certified(
         owned_msat=max(0, held_msat(state, channel, missed) - paid_msat),
         claimed_msat=claimed_msat,
         in_flight_msat=sum(part.msat for held, part in parts if not held.preimage),
-        ext=(),
+        has_forwards=any(channel.id in held.forward.channels for held in state.forwards),
     )
-    has_forwards = any(channel.id in held.forward.channels for held in state.forwards)
-    return marked(account, HAS_FORWARDS, is_set=has_forwards)
 
 
 def _stage(channel: Channel, hosted: HostedChannel | None) -> AccountStage:
@@ -144,8 +141,8 @@ def _resolved(
         return None
     if account.stage in {AccountStage.UNFUNDED, AccountStage.OPENING} and not was_closed:
         return replace(account, stage=AccountStage.RESOLVED, push_msat=0, owned_msat=None)
-    if account.stage is not AccountStage.CLOSED or account.in_flight_msat or HAS_FORWARDS.get(account):
-        account = replace(account, owned_msat=None, in_flight_msat=0, ext=())
+    if account.stage is not AccountStage.CLOSED or account.in_flight_msat or account.has_forwards:
+        account = replace(account, owned_msat=None, in_flight_msat=0, has_forwards=False)
         if settlement is not None and max(settlement.held_msat, settlement.push_msat) <= 1000 * account.sats:
             owned_msat = max(0, settlement.held_msat - settlement.claimed_msat)
             push_msat = settlement.push_msat if known is None else known.push_msat

@@ -125,9 +125,6 @@ TOKEN_APP: Field[tuple[bytes, int, int]] = Field(206, "TokenRecord", "app", tupl
 PAYMENT_LENT = Field(215, "PaymentBooked", "lent", bool)
 """Marks a loop out that counts against `channels.loop_out`, and against no budget."""
 
-HAS_FORWARDS = Field(231, "ChannelAccountRecord", "has_forwards", bool)
-"""Open forwards use the channel, and may still change `owned_msat`."""
-
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -151,7 +148,6 @@ FIELDS: tuple[Field[Any], ...] = (
     INVOICE_ROUTE,
     TOKEN_APP,
     PAYMENT_LENT,
-    HAS_FORWARDS,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

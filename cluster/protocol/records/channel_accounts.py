@@ -34,6 +34,7 @@ class ChannelAccountRecord(Body, frozen=True):
         claimed_msat: what our HTLCs have paid out on chain.
         returned_sats: what the members have seen arrive in the wallet.
         funded_ms, closed_ms: when the client first saw that, or 0.
+        has_forwards: open forwards use the channel, and may still change `owned_msat`.
     """
 
     channel: Bytes32
@@ -52,6 +53,7 @@ class ChannelAccountRecord(Body, frozen=True):
     is_punished: bool = False
     funded_ms: Millis = 0
     closed_ms: Millis = 0
+    has_forwards: bool = False
 
 
 class ForwardRecord(Body, frozen=True):
