@@ -31,7 +31,7 @@ from lightning.log.state import MAX_FORWARDS
 
 TURNS, BAR = int(os.environ.get("ASSENT_BENCH_TURNS", "3")), 1.2
 
-ROUNDS = {1: 8, MAX_FORWARDS: 3, CALLERS: 1}
+ROUNDS = {1: 6, MAX_FORWARDS: 3, CALLERS: 2}
 """How often a turn starts each number of payments at once."""
 
 _TITLE = f"Forwards of {PAYMENT_SATS:,} sat; CPU in milliseconds for each"

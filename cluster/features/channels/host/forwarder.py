@@ -25,7 +25,7 @@ from cluster.features.channels.protocol.orders import Judged, Refused
 from cluster.protocol.machine.step import Notice
 from lightning.log import forward_queries
 from lightning.log.forwarding import open_in
-from lightning.log.state import Channel, Forward, ForwardStage, State
+from lightning.log.state import MAX_FORWARDS, Channel, Forward, ForwardStage, State
 from lightning.log.steps import StartForward, Unforward, Verdict
 from lightning.log.tags import Tag
 from lightning.log.updates import irrevocable_incoming
@@ -65,7 +65,6 @@ class Forwarder:
         self._waiting: dict[bytes, _Waiting] = {}
         self._rounds: list[Job[object]] = []
         self._pinged: list[Hosted] = []
-        self._is_holding = False
         self._told_ms: dict[str, int] = {}
         self.refusals = Counter[str]()
         self.last_refusal: tuple[int, Refused] | None = None
@@ -77,7 +76,7 @@ class Forwarder:
 
     def would_add(self) -> bool:
         """Return True if a forward may be waiting for a peer's last revocation to enter the log."""
-        return self._is_holding or any(it.verdicts for it in self._waiting.values())
+        return any(it.verdicts for it in self._waiting.values())
 
     def run(self, now_ms: int) -> None:
         """Ask for verdicts on the certified forwards, and read the replies."""
@@ -152,8 +151,10 @@ class Forwarder:
 
     def start(self, entry: NextEntry) -> None:
         """Enter, hold or fail each HTLC that the receiver has found to be for another node."""
-        now_ms, self._pinged, self._is_holding = self._wallet.context.now_ms, [], False
+        now_ms, self._pinged = self._wallet.context.now_ms, []
         for passing in self._receiver.passing():
+            if len(entry.state.forwards) >= MAX_FORWARDS and 0 < now_ms - passing.since_ms < ENTER_MS:
+                continue  # it was screened when it came, and there is still no place
             try:
                 forward = self._screened(entry, passing)
                 entry.add(StartForward(forward))
@@ -161,8 +162,6 @@ class Forwarder:
             except Refusal as refusal:
                 if not _may_pass(refusal) or now_ms - passing.since_ms >= ENTER_MS:
                     self._refuse(passing.key[0], passing, refusal)
-                elif refusal.tag != Trouble.PEER_UNREACHABLE:
-                    self._is_holding = True
 
     def _screened(self, entry: NextEntry, passing: Passing) -> Forward:
         (source, _), htlc, onward, _ = passing

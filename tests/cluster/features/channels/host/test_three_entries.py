@@ -129,7 +129,7 @@ def test_a_peer_whose_revocation_waits_at_the_host_does_not_count_as_silent(monk
 def test_a_settled_receipt_keeps_no_coins_from_a_funding():
     cluster = receive(Cluster().accept())
     assert state(cluster).accepted
-    assert cluster.member("node0").judging.gate._htlcs([30], is_funding=True) == (0, 0)
+    assert cluster.member("node0").judging.gate._htlcs([30], (), is_funding=True) == (0, 0)
 
 
 @pytest.mark.parametrize("work", [pay, receive])
