@@ -60,7 +60,7 @@ def routing_risk(profiles: Mapping[str, Profile], wallet: WalletFacts) -> Routin
     }
     return RoutingRisk(
         # Each member sees all forwards, so the strictest honest one of a quorum decides.
-        caps[max(0, with_quorum(wallet, 1).w - 2)],
+        caps[max(0, with_quorum(wallet, 1).w - 2)] if 2 * wallet.t > wallet.n else 0,
         max(_lent(profiles, wallet, stolen, None) for stolen in ((), *helpers)),
         tuple(
             (window, max(_lent(profiles, wallet, stolen, window) for stolen in ((), *helpers)))

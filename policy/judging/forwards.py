@@ -9,7 +9,7 @@ from policy.judging.channels import Violation, Violations
 from policy.profile.channels import forward_rules
 from policy.profile.profile import Profile
 from policy.profile.routing import BalanceRange, ForwardRule
-from policy.profile.wording import sats, shown
+from policy.profile.wording import msats, sats, shown
 
 
 class Exposure(Struct, frozen=True):
@@ -67,18 +67,21 @@ def forward_violations(rule: ForwardRule | None, forward: Exposure) -> Violation
         )
         return
     if forward.fee_msat < (least_msat := rule.least_fee_msat(forward.msat)):
-        text = f"the forward earns {forward.fee_msat:,} msat, and channels.forward demands {least_msat:,}"
+        text = (
+            f"the forward earns {msats(forward.fee_msat)}, and channels.forward demands {msats(least_msat)}"
+        )
         yield Violation(tags.NO_ROUTING, f"{text}; give the payee a new route hint")
     if forward.highest_msat > 1_000 * incoming.max_sats:
-        text = f"our balance in channel {incoming.id.hex()[:16]} could rise to {forward.highest_msat:,} msat"
+        text = f"our balance in channel {incoming.id.hex()[:16]} could rise to {msats(forward.highest_msat)}"
         yield Violation(
-            tags.ROUTING_RANGE, f"{text}, and its max is {sats(incoming.max_sats)}; loop out of it"
+            tags.ROUTING_RANGE, f"{text}, and its max is {sats(incoming.max_sats)}; raise that, or loop out"
         )
     if forward.lowest_msat < 1_000 * outgoing.min_sats:
-        text = f"our balance in channel {outgoing.id.hex()[:16]} could fall to {forward.lowest_msat:,} msat"
+        text = f"our balance in channel {outgoing.id.hex()[:16]} could fall to {msats(max(0, forward.lowest_msat))}"
         yield Violation(
-            tags.ROUTING_RANGE, f"{text}, and its min is {sats(outgoing.min_sats)}; be paid through it"
+            tags.ROUTING_RANGE, f"{text}, and its min is {sats(outgoing.min_sats)}; lower that, or be paid"
         )
     if forward.open_msat > 1_000 * rule.open_sats:
-        text = f"unfinished forwards would total {forward.open_msat:,} msat, above {sats(rule.open_sats)}"
-        yield Violation(tags.ROUTING_RANGE, f"{text}; wait, or raise channels.forward.open")
+        text = f"unfinished forwards would total {msats(forward.open_msat)}, above {sats(rule.open_sats)}"
+        wait = "wait, or " if forward.msat <= 1_000 * rule.open_sats else ""
+        yield Violation(tags.ROUTING_RANGE, f"{text}; {wait}raise channels.forward.open")

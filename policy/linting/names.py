@@ -48,6 +48,7 @@ def _unused_lists(profile: Profile) -> Iterator[Remark]:
     if any(clause.key == "listed_for" for clause in clauses):
         return  # `listed_for` uses every list
     named = [clause.value for clause in clauses if isinstance(clause.value, Destinations)]
+    named += [profile.rescue.to] if profile.rescue else []
     used = {word for destinations in named for word in destinations.words}
     inside = frozenset[bytes]().union(*(destinations.scripts for destinations in named))
     for name, destinations in profile.lists.items():

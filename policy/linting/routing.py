@@ -41,6 +41,9 @@ def routing(profile: Profile, section: ChannelRule, known: Known) -> Iterator[Re
                 yield Remark.note(section.line, key, text, "repeat it here, if you want it")
         elif not can_send(profile):
             yield Remark.warning(rule.line, key, "has no effect while `receive_only` is true", "leave it out")
+        elif isinstance(rule, ForwardRule) and (wallet := known.wallet) and 2 * wallet.t <= wallet.n:
+            text = f"allows nothing in a {wallet.t}-of-{wallet.n}"
+            yield Remark.warning(rule.line, key, text, "use a threshold above half of the members")
         else:
             yield Remark.note(rule.line, f"{key}.open", f"is at risk: {rule.risk()}", _LOWER_OPEN)
             found = (

@@ -193,6 +193,20 @@ def test_more_clients_another_time_and_a_larger_part_of_the_sums_loosen():
     assert compare(old, new).direction in {Direction.LOOSER, Direction.BOTH}
 
 
+def test_a_2_of_4_is_told_that_it_cannot_forward(capsys):
+    assert run(["policy", "lint", *[FILE] * 4, "--roles", "a,b,c,d"]) == 0
+    text = " ".join(capsys.readouterr().out.split())
+    assert "allows nothing in a 2-of-4" in text
+    assert "pinning" not in text
+
+
+def test_a_list_that_only_the_rescue_names_is_used():
+    rescue = (
+        "rescue: {to: cold, fee: 200_000sat}\nlists: {cold: [bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2]}\n"
+    )
+    assert "lists.cold" not in [remark.path for remark in lint(profile_of_texts(TEXT + rescue, ""))]
+
+
 def test_lint_knows_the_smallest_forward_of_the_log():
     assert LEAST_FORWARD_SATS == SMALL_HTLC_SATS
 

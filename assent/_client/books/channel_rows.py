@@ -18,6 +18,7 @@ from assent._client.payment_state.model import Status
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.channel_accounts import AccountStage
 from cluster.protocol.records.payments import AttemptRecord, InvoicePaidRecord, PaymentKind, PaymentRecord
+from policy.profile.wording import msats
 
 __all__ = ["TITLES", "ChannelRows", "Transfer"]
 
@@ -116,7 +117,7 @@ def _forwards(book: WalletDb) -> Iterator[Row]:
     for forward in all_forwards(book):
         msat = forward.received_msat - forward.sent_msat
         kind = RowKind.FORWARD_LOSS if msat < 0 else RowKind.FORWARD_FEE
-        note = f"{forward.received_msat} msat in by channel {forward.incoming.hex()[:12]}; {forward.sent_msat} msat out"
+        note = f"{msats(forward.sent_msat)} out; {msats(forward.received_msat)} in from {forward.incoming.hex()[:12]}"
         yield replace(
             _row(kind, forward.at_ms // 1000, forward.outgoing.hex(), msat), id=forward.id.hex(), note=note
         )

@@ -29,6 +29,9 @@ from lightning.wire import messages as wire
 from lightning.wire.features import chain_hash
 from policy.judging.channel_tags import NO_ROUTING, ROUTING_IN_TIME
 from policy.judging.forwards import Exposure, forward_violations
+from policy.profile.wording import msats
+
+_ANY_FEE_MSAT = 2**64
 
 _PRIVATE_UPDATE = 0b11
 """The message flags `must_be_one` and `dont_forward` (BOLT 7)."""
@@ -48,13 +51,11 @@ class NotYet(Refusal):
 
 def screen(wallet: WalletParts, state: State, forward: Forward) -> None:
     """Raise Refusal unless w members would approve a forward, and both peers are there."""
-    reports, w = wallet.members.reports(), wallet.group.w
-    terms = {member: it.forward_terms for member, it in reports.items() if it.forward_terms}
+    terms, w = _terms(wallet), wallet.group.w
     rules = [rule for it in terms.values() if all(map((rule := it.rule).range_of, forward.channels))]
     source, target = map(wallet.channels.get, forward.channels)
     if len(rules) < w or source is None or target is None:
-        reason = f"{len(rules)} members list both channels in channels.forward, and it needs {w}"
-        raise Declined(NO_ROUTING, reason, Code.UNKNOWN_NEXT_PEER)
+        raise Declined(NO_ROUTING, unlisted(wallet, *forward.channels), Code.UNKNOWN_NEXT_PEER)
     if target.is_ending:
         raise Declined(
             Trouble.WRONG_PHASE, "the outgoing channel is not open", Code.PERMANENT_CHANNEL_FAILURE
@@ -72,6 +73,36 @@ def screen(wallet: WalletParts, state: State, forward: Forward) -> None:
     _check_peers(source, target)
 
 
+def obstacle(wallet: WalletParts, source: Channel, target: Channel) -> Refusal | None:
+    """Return why the members would refuse even the smallest forward between two open channels, whatever its fee."""
+    state, msat = wallet.records.state, least_msat(target)
+    highest_msat = capacity.their_next_balances(source).ours_msat + msat
+    lowest_msat = capacity.their_next_balances(target).ours_msat - msat
+    smallest = Exposure(source.id, target.id, msat, _ANY_FEE_MSAT, highest_msat, lowest_msat, open_msat=msat)
+    try:
+        _check_members(wallet, _terms(wallet), smallest)
+        _check_means(wallet, state)
+    except Refusal as refusal:
+        return refusal
+    return None
+
+
+def unlisted(wallet: WalletParts, *channels: bytes) -> str:
+    """Say whose policy lacks one of the channels, and which members do not report."""
+    terms, members, remedies = _terms(wallet), wallet.members, []
+    for key in channels:
+        if lacking := [i for i in members.reports() if i not in terms or not terms[i].rule.range_of(key)]:
+            names = ", ".join(map(members.name, lacking))
+            remedies.append(f"list channel {key.hex()[:12]} under channels.forward in the policy of {names}")
+    if absent := [i for i in range(wallet.group.n) if i not in members.reports()]:
+        remedies.append(f"start {', '.join(map(members.name, absent))}")
+    return "; ".join(["too few members allow it" if terms else "forwarding is off", *remedies])
+
+
+def _terms(wallet: WalletParts) -> dict[int, ForwardTerms]:
+    return {member: it.forward_terms for member, it in wallet.members.reports().items() if it.forward_terms}
+
+
 def least_msat(channel: Channel) -> int:
     """Return the smallest HTLC that we forward into a funded channel."""
     return max(1_000 * capacity.SMALL_HTLC_SATS, terms_of(channel).theirs.limits.htlc_min_msat)
@@ -79,12 +110,11 @@ def least_msat(channel: Channel) -> int:
 
 def _check_amounts(forward: Forward, target: Channel, fee_msat: int) -> None:
     if forward.msat < least_msat(target):
-        reason = f"it sends {forward.msat:,} msat, and the least is {least_msat(target):,}"
+        reason = f"it sends {msats(forward.msat)}, and the least is {msats(least_msat(target))}"
         raise Declined(Tag.ROUTING_BALANCED, reason, Code.AMOUNT_BELOW_MINIMUM, forward.msat.to_bytes(8))
     if forward.fee_msat < fee_msat:
-        reason = (
-            f"it earns {forward.fee_msat:,} msat, and must earn {fee_msat:,}; give the payee a new route hint"
-        )
+        earned = msats(max(0, forward.fee_msat))
+        reason = f"it earns {earned}, and must earn {msats(fee_msat)}; give the payee a new route hint"
         raise Declined(NO_ROUTING, reason, Code.FEE_INSUFFICIENT, forward.incoming.msat.to_bytes(8))
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from cluster.features.channels.host.forward_screening import obstacle, unlisted
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news
@@ -29,11 +30,12 @@ def hint_news(wallet: WalletParts, hints: Hints, asked: AskHint) -> News:
         _hop(wallet, hints, asked.upstream)
     payee = wallet.channels[asked.channel].note.peer
     others = (it for it in state.channels if it.proposal.peer != payee and asked.upstream in (None, it.id))
-    if not (sources := [it for it in others if _is_open(wallet, it.id) and hints.own_hop(it.id)]):
-        reason = "payments must come through an open channel with another peer that channels.forward lists"
-        raise Refusal(NO_ROUTING, f"{reason}; {_SEE}")
+    if not (usable := [it for it in others if _is_open(wallet, it.id)]):
+        raise Refusal(NO_ROUTING, f"payments must come through an open channel with another peer; {_SEE}")
+    if not (sources := [it for it in usable if hints.own_hop(it.id)]):
+        raise Refusal(NO_ROUTING, f"{unlisted(wallet, usable[0].id)}; {_SEE}")
     paths = tuple((first, ours) for first in _first_hops(wallet, hints, sources)) or ((ours,),)
-    stopped = _stopped(wallet)
+    stopped = _stopped(wallet, sources, wallet.channels[asked.channel].channel)
     return replace(blank_news(wallet), hint=paths, forwards_stopped=shown(stopped) if stopped else None)
 
 
@@ -43,13 +45,7 @@ def _hop(wallet: WalletParts, hints: Hints, channel_id: bytes) -> Hint:
         raise Refusal(Trouble.WRONG_PHASE, f"{name} is not open; see `assent channel list`")
     if hop := hints.own_hop(channel_id):
         return hop
-    terms = {i: it.forward_terms for i, it in wallet.members.reports().items() if it.forward_terms}
-    lacking = (i for i in range(wallet.group.n) if i not in terms or not terms[i].rule.range_of(channel_id))
-    what = f"too few members forward through {name}" if terms else "forwarding is off"
-    names = ", ".join(map(wallet.members.name, lacking))
-    raise Refusal(
-        NO_ROUTING, f"{what}; list the channel under channels.forward in the policy of {names}; {_SEE}"
-    )
+    raise Refusal(NO_ROUTING, f"{unlisted(wallet, channel_id)}; {_SEE}")
 
 
 def _is_open(wallet: WalletParts, channel_id: bytes) -> bool:
@@ -65,10 +61,9 @@ def _first_hops(wallet: WalletParts, hints: Hints, sources: Sequence[Channel]) -
     return [hints.paths([it.id])[0][-1] for it in ranked if hints.forwarding(it.id)][:MAX_PATHS]
 
 
-def _stopped(wallet: WalletParts) -> Refusal | None:
-    stops = [it.forward_terms.stopped for it in wallet.members.reports().values() if it.forward_terms]
-    if stops.count(None) < wallet.group.w:
-        return Refusal(*next(filter(None, stops)))
+def _stopped(wallet: WalletParts, sources: Sequence[Channel], target: Channel) -> Refusal | None:
+    if all(obstacles := [obstacle(wallet, source, target) for source in sources]):
+        return obstacles[0]
     if wallet.records.state.rules < ISOLATION_RULES and (older := wallet.upgrade_awaits()):
         return Refusal(NO_ROUTING, f"the wallet has older rules; upgrade and run {', '.join(older)}")
     return None
