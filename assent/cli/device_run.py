@@ -150,5 +150,11 @@ def stop(call: Call) -> None:
     Examples:
       assent stop
     """
-    roles = stop_device(find_lone_oracle(call.datadir, call.network) or call.locate(may_be_pending=True))
+    datadir = find_lone_oracle(call.datadir, call.network) or call.locate(may_be_pending=True)
+    roles = stop_device(datadir)
+    if "client" in roles:
+        from assent._device.channels.checks import loop_problems
+
+        for problem in (*loop_problems(datadir), *loop_problems(datadir.beside("client"))):
+            call.output.talk(f"warning: {problem.text}; {problem.do}", Level.WARNING)
     call.output.give({"stopped": roles}, f"stopped: {_named(roles)}")

@@ -51,7 +51,7 @@ _HINTS = {
 def with_hint(error: ClusterError) -> str:
     """Return the error's message, followed by the hint for its code if there is one."""
     hint = _QUEUE if error.facts.get("can_queue") else _HINTS.get(error.code)
-    if hint == _SWAP and error.facts.get("is_blinded"):
+    if hint == _SWAP and error.facts.keys() & {"is_blinded", "is_loop_out", "loop_out"}:
         hint = None
     if (stopped := error.facts.get("retry_replaces")) and "--replaces" not in str(error):
         hint = f"its key keeps this result, so to ask again give a new --key and --replaces {stopped}"

@@ -9,12 +9,13 @@ from assent._client.channels.loop_out.results import LoopOut, find_loop_out, lis
 from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.waiting import has_service
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, known_channel_wallet, wallet_option
 from assent.cli.money.options import yes_option
 from assent.cli.money.paying import unlockable
-from cluster.errors import UsageError
+from cluster.errors import ClusterError, UsageError
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.records.payments import PaymentKind
 from policy.profile.wording import sats
@@ -44,7 +45,7 @@ __all__ = ["loop_out", "loop_outs"]
     default=WHOLE_WAIT,
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the coins.",
+    help="How long to wait for the coins; 0s leaves them to a running wallet service.",
 )
 @yes_option
 def loop_out(
@@ -85,7 +86,11 @@ def loop_out(
     with unlockable(call, known, "loop out", wait_s=wait_s, confirms=not yes) as command:
         if yes:  # the passphrase comes before the summary here, so it would not be the last prompt
             command.confirm = None
-        shown, is_new = start_loop_out(command, wish, order)
+        try:
+            shown, is_new = start_loop_out(command, wish, order)
+        except ClusterError as error:
+            error.facts = {**error.facts, "is_loop_out": True}
+            raise
         if not is_new:
             other = "--again" if key is None and (shown.received_sats or shown.code) else "a new --key"
             call.output.talk(f"this repeats loop out {shown.id[:12]}; to start another, give {other}")
@@ -116,6 +121,10 @@ def loop_outs(call: Call, *, name: str | None, wallet: str, wait: str | None) ->
 def _follow(call: Call, command: PaymentCommand, shown: LoopOut) -> None:
     resume = f"assent channel loop-outs {shown.id[:12]} --wait {WHOLE_WAIT}"
     call.output.interruption_advice = f"nothing was undone; `assent run` or `{resume}` must finish it"
+    if not shown.final and has_service(command.wallet):
+        call.output.interruption_advice = "nothing was undone; the wallet service finishes it"
+        if command.wait_s:
+            call.output.talk("the wallet service is running, so you may stop waiting with Ctrl-C")
     _give(call, follow_loop_out(command, shown))
 
 

@@ -10,7 +10,8 @@ from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.results import refresh_books
-from assent._client.payment_state.by_channel import UNDECIDED
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
 from assent._client.payments import standing
@@ -99,6 +100,8 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
     standing.check_not_failed(state, payment, plan.role, b"")
     if not (state.has_paid(payment) or state.is_final(payment)):
         pending = standing.still_open(state, payment)
+        if reason := _held_by_provider(wallet, payment):
+            raise Waiting(f"loop out {payment.short_id} {reason}", code=pending.code)
         raise Waiting(f"{pending}; {command.advice()}", code=pending.code)
     return payment_result(wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=False)
 
@@ -133,6 +136,8 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
         if status is Status.BROADCAST and stage not in since:
             command.wallet.progress(HtlcsSent())
         first_s = since.setdefault(stage, now_s)
+        if line.fresh and now_s - first_s >= _RECEIPT_S and _held_by_provider(command.wallet, payment):
+            return False
         if now_s - first_s >= _SLOW_S and stage not in explained and (reason := _delay(payment)):
             explained.add(stage)
             command.wallet.progress(StillPending(payment.short_id, reason))
@@ -171,6 +176,16 @@ def _delay(payment: Payment) -> str:
     if channel is None or (channel.progress == UNDECIDED and payment.stop is None and not channel.trouble):
         return ""
     return explain_channel(channel, payment.stop)
+
+
+def _held_by_provider(wallet: SyncedWallet, payment: Payment) -> str:
+    """Return what becomes of a stopped loop out whose HTLCs are out, or "" for any other payment."""
+    is_out = payment.channel is not None and payment.channel.progress == SENDING
+    if not (payment.stop and is_out and (loop := loop_of(wallet.book, payment.id))):
+        return ""
+    if loop.claims:
+        return "is already claimed, so it goes on; keep the wallet service running"
+    return "is given up; the provider can hold the amount for a day or more; see `assent channel loop-outs`"
 
 
 def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool) -> bool:

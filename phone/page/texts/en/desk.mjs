@@ -270,7 +270,7 @@ export default {
   "desk.kind.channel-fee": "Cost of closing a channel",
   "desk.kind.channel-gain": "Gained in closing a channel",
   "desk.kind.loop-out": "Moved out of a channel",
-  "desk.kind.loop-out-fee": "Cost of moving out of a channel",
+  "desk.kind.loop-out-fee": "Cost of a loop out",
   "desk.kind.forward-fee": "Earned by forwarding",
   "desk.kind.forward-loss": "Lost in forwarding",
   "desk.kind.forward-pending": "Forwards not booked yet",
