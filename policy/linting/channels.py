@@ -21,7 +21,6 @@ def channels(profile: Profile, known: Known) -> Iterator[Remark]:
     if rule is not None:
         yield from routing(profile, rule, known)
         yield from _section(profile, rule)
-        yield from _clients(rule, known)
     if known.has_only_electrum:
         yield from without_witnesses(profile)
     if not profile.channel_rules:
@@ -69,13 +68,3 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
         yield warning(
             ".exit_rate", "is not above `commitment_rate`, so it prepares for no fee spike", "raise it"
         )
-
-
-def _clients(rule: ChannelRule, known: Known) -> Iterator[Remark]:
-    if known.names is None:
-        return
-    loops = "loop_out.started_by", rule.loop_out.started_by if rule.loop_out else None
-    for key, names in (("opened_by", rule.opened_by), ("closed_by", rule.closed_by), loops):
-        for name in sorted((names or frozenset()) - known.names.clients):
-            text = f"the roster has no client `{name}`"
-            yield Remark.warning(rule.line, f"channels.{key}", text, "use a name from `assent roster show`")

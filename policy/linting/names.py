@@ -119,6 +119,14 @@ def _clients(profile: Profile, roster: Names) -> Iterator[Remark]:
                     f"`{name}` is not in the roster",
                     _choose(known, "clients or roles"),
                 )
+    if (section := profile.channels) is not None:
+        loops = "loop_out.started_by", section.loop_out.started_by if section.loop_out else None
+        for key, listed in (("opened_by", section.opened_by), ("closed_by", section.closed_by), loops):
+            for name in sorted((listed or frozenset()) - roster.clients):
+                text = f"the roster has no client `{name}`"
+                yield Remark.warning(
+                    section.line, f"channels.{key}", text, _choose(roster.clients, "clients")
+                )
     if profile.intents is not None:
         for name in sorted(profile.intents.devices - roster.clients):
             yield Remark.warning(

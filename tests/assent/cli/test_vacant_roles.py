@@ -57,6 +57,13 @@ def test_every_place_that_names_a_role_is_checked_also_in_a_base(roster, then, v
     assert (found(vacant), found(held)) == ([1, 1], [0, 0])
 
 
+def test_a_mistyped_client_of_loop_outs_is_reported(roster):
+    text = (Path(__file__).parents[3] / "configs" / "routing.yaml").read_text()
+    for name, count in (("labtop", 1), ("client", 0)):
+        profile = profile_of_texts(text.replace("# started_by: [laptop]", f"started_by: [{name}]"), "")
+        assert sum("started_by" in found for found, _ in vacancies_in(profile, roster)) == count
+
+
 def test_a_deny_rule_may_name_a_client_that_has_left(roster):
     text = f"{FRIENDS}deny: [{{name: gone, when: {{asked_by: [till]}}}}]\n"
     assert not [*vacancies_in(profile_of_texts(text, ""), roster)]
