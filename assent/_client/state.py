@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -25,7 +25,7 @@ from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.backends import connect_backends, split_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.io.walletdb.schema import has_current_version
@@ -89,6 +89,7 @@ class SyncedWallet:
     labels: Labels
     swaps: Swaps
     connect: Callable[[], Source]
+    connect_each: Sequence[Callable[[], Source]]
     reporter: Reporter
     explain: Callable[[ChainFault], str]
     source: Source | None = None
@@ -268,6 +269,10 @@ def _opened_database(
             lambda: connect_backends(
                 datadir.headers_file, config.network, config.chain, config.socks, reporter
             ),
+            [
+                partial(connect_backends, file, config.network, alone, config.socks)
+                for file, alone in split_backends(datadir.headers_file, config.chain)
+            ],
             reporter,
             partial(explain_fault, datadir, config),
         )

@@ -217,9 +217,9 @@ class WalletWorker:
             self._reconnect = Retry(_LONGEST_RECONNECT_S)
             if wallet.backend_and_tip != before:
                 self._on_new_tip(is_reconnected=not before)
-            self._drive_loop_outs()
             if has_news:
                 self._record_refunds()
+        self._drive_loop_outs()
         if has_news:
             self._load()
 

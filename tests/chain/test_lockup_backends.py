@@ -1,6 +1,7 @@
 """Each kind of chain backend finds a loop out's lockup, broadcasts its claim and sees that mined."""
 
 import os
+import socket
 from contextlib import closing, suppress
 
 import pytest
@@ -13,9 +14,9 @@ from worlds.waiting import polls
 from assent._client.channels.loop_out.rules import claim_tx, obstacle
 from assent._client.channels.loop_out.secrets import LoopSecrets
 from assent._client.channels.loop_out.watching import LockupWatch
-from chain.source import NoEvidence
+from chain.source import ChainFault, NoEvidence
 from cluster.io.walletdb.backend_config import NodeBackend
-from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.backends import connect_backends, split_backends
 from cluster.protocol.records.loop_outs import LoopOffer
 from lightning.bolt3.tx import Output
 from tests.chain.test_servers import caught_up, electrum, pytestmark, rpc  # noqa: F401
@@ -55,3 +56,14 @@ def test_a_lockup_and_its_replaced_claim_are_found(core, kind, request, tmp_path
                 source.offer(secrets.signed(claim, watch.lockup.claim))
             assert any(claim.txid()[::-1].hex() in node("getrawmempool") for _ in polls("it is not taken"))
         assert found_after(1)[0].spender.txid == claim.txid()
+
+
+def test_a_peer_gives_its_tip_alone_while_the_other_one_is_down(core, tmp_path):
+    with socket.socket() as unheard:
+        unheard.bind(("127.0.0.1", 0))
+        places = NodeBackend(f"127.0.0.1:{unheard.getsockname()[1]}"), NodeBackend(core.node.where)
+        with pytest.raises(ChainFault):
+            connect_backends(tmp_path / "headers", "regtest", places)
+    file, alone = split_backends(tmp_path / "headers", places)[1]
+    with closing(connect_backends(file, "regtest", alone)) as source:
+        assert source.follow().height == core.node("getblockcount")

@@ -2,6 +2,9 @@
 
 import time
 from contextlib import suppress
+from copy import copy
+from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -19,9 +22,13 @@ from assent.service.events import ChannelsFollowed
 from assent.service.requests import OpenRequests
 from assent.service.status import StatusBoard
 from assent.service.worker import WalletWorker
+from chain.agreeing import CrossChecked
 from chain.electrum import Electrum
 from chain.source import ChainFault, ChainTx
 from cluster.errors import ChainError, Refused, StateError
+from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
+from cluster.io.walletdb.backends import split_backends
+from cluster.process.config import read_config
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from lightning.bolt3.tx import Input, Output, Tx
@@ -69,8 +76,8 @@ def test_after_the_timeout_a_claim_that_may_never_have_left_waits_for_the_paymen
     looper.start()
     looper.lock()
     with monkeypatch.context() as patch, suppress(Killed):
-        if not has_left:
-            patch.setattr(looper.node, "send", raising(Killed))
+        send = looper.node.send
+        patch.setattr(looper.node, "send", lambda raw: raising(Killed)(has_left and send(raw)))
         looper.step()
     before = len(looper.node.offered)
     looper.leave(0)
@@ -78,6 +85,89 @@ def test_after_the_timeout_a_claim_that_may_never_have_left_waits_for_the_paymen
     looper.settle() if has_left else looper.release(fail=True)
     looper.start()
     assert len(looper.node.offered) > before
+
+
+def test_after_the_timeout_a_claim_that_has_left_needs_no_receipt(looper):
+    claiming(looper)
+    looper.leave(0)
+    assert looper.step().claim_fee_sats == sent_fee(looper) == looper.swap.sats // 2
+
+
+def sent_fee(looper):
+    return looper.swap.sats - looper.node.offered[-1].outputs[0].sats
+
+
+SERVERS = tuple(ElectrumBackend("127.0.0.1", port, False) for port in (1, 2))
+
+
+def break_sync(looper, patch, how):
+    """Put a backend that is down or stuck before the good one, or have both refuse the wallet's addresses."""
+    other = copy(looper.node)
+    other.made, other.age_s, other.send = list(other.made), 7_201, ignore
+    if how == "flooded":
+        other.blocks = looper.node.blocks = other.indexed = raising(ChainFault("history too large"))
+
+    def connect(file, network, places, *_):
+        if how == "down" and SERVERS[0] in places:
+            raise ChainFault("no answer")
+        return CrossChecked([other if place == SERVERS[0] else looper.node for place in places])
+
+    patch.setattr("assent._client.state.read_config", lambda it: replace(read_config(it), chain=SERVERS))
+    patch.setattr("assent._client.state.connect_backends", connect)
+
+
+@pytest.mark.parametrize("how", ["down", "stuck", "flooded"])
+def test_the_fee_rises_in_a_command_and_in_the_service_without_a_sync(looper, monkeypatch, how):
+    claiming(looper)
+    break_sync(looper, monkeypatch, how)
+    looper.mine(2)
+    looper.start()
+    assert sent_fee(looper) == 304
+    with looper.opened() as (client, wallet):
+        requests = OpenRequests(ignore, looper.datadir, looper.keys)
+        worker = WalletWorker(client, wallet, requests, ServiceConfig())
+        for left, part in ((7, 4), (6, 2)):
+            looper.leave(left)
+            looper.cluster.advance(61_000)
+            worker.step()
+            assert sent_fee(looper) == looper.swap.sats // part
+
+
+@pytest.mark.parametrize("how", ["down", "stuck"])
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_without_a_sync_no_first_claim_is_made_or_sent_late(looper, monkeypatch, how, is_stored):
+    looper.start()
+    looper.lock()
+    if is_stored:
+        with monkeypatch.context() as patch, suppress(Killed):
+            patch.setattr(looper.node, "send", raising(Killed))
+            looper.step()
+    break_sync(looper, monkeypatch, how)
+    looper.leave(0 if is_stored else 100)
+    looper.step()
+    assert not looper.node.offered
+
+
+def test_without_a_sync_a_mined_claim_goes_on_only_after_a_reorg(looper, monkeypatch):
+    claiming(looper)
+    looper.node.confirm()
+    looper.step()
+    break_sync(looper, monkeypatch, "down")
+    looper.mine(2)
+    assert looper.step().claim_fee_sats == 152
+    looper.node.undo(3)
+    looper.mine(4)
+    assert looper.step().claim_fee_sats == sent_fee(looper) == 304
+
+
+def test_a_backend_alone_keeps_its_headers_unless_it_shares_them():
+    def files(*places):
+        return {tuple(alone): file.name for file, alone in split_backends(Path("h"), places)}
+
+    (one, two), a, b = SERVERS, NodeBackend("a"), NodeBackend("b")
+    assert files() == {(): "h"} and files(one, two) == {(one,): "h", (two,): "h-2"}
+    assert files(one, a) == {(a,): "h", (one,): "h-2"}
+    assert files(a, one, b) == {(one,): "h-2", (a,): "h-3", (b,): "h-4"}
 
 
 def refuse_history(looper, monkeypatch):

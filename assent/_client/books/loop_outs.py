@@ -33,7 +33,7 @@ def in_transit_msat(ledger: Ledger) -> int:
 
 def _counted(ledger: Ledger, loop: LoopOutRecord) -> list[LoopClaim]:
     query = "SELECT 1 FROM tx WHERE txid = ? AND txid NOT IN uncounted"
-    return [claim for claim in loop.claims if ledger.book.rows(query, claim.txid)]
+    return list({claim.txid: claim for claim in loop.claims if ledger.book.rows(query, claim.txid)}.values())
 
 
 def _moved_sats(ledger: Ledger, loop: LoopOutRecord) -> int:

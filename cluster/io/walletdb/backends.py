@@ -44,7 +44,7 @@ def connect_backends(
     sources: list[Source] = []
     try:
         for number, connect in enumerate(connects):
-            file = headers.with_stem(f"{headers.stem}-{number + 1}") if number else headers
+            file = _numbered(headers, number)
             create_private(file)
             sources.append(_opened(file, connect))
     except BaseException:
@@ -52,6 +52,20 @@ def connect_backends(
             source.close()
         raise
     return sources[0] if len(sources) == 1 else CrossChecked(sources)
+
+
+def split_backends(headers: Path, places: Sequence[BackendConfig]) -> list[tuple[Path, list[BackendConfig]]]:
+    """Return the `headers` and `places` with which each backend is connected alone, without a cross-check."""
+    nodes = [it for it in places if isinstance(it, NodeBackend)]
+    servers = [it for it in places if it not in nodes]
+    files = [_numbered(headers, bool(nodes) + number) for number in range(len(places))]
+    if len(nodes) == 1:  # one of several must not write to the filter headers that they have agreed on
+        files[-1] = headers
+    return [(file, [it]) for file, it in zip(files, (*servers, *nodes), strict=True)] or [(headers, [])]
+
+
+def _numbered(headers: Path, number: int) -> Path:
+    return headers.with_stem(f"{headers.stem}-{number + 1}") if number else headers
 
 
 def _opened(file: Path, connect: _Connect) -> Source:

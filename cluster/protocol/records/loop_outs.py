@@ -48,6 +48,7 @@ class LoopOutRecord(Body, frozen=True):
         address_index: that of the change address which the claim pays.
         sealed: the preimage and the claim's secret key, once for each key of the client.
         claims: oldest first. Each is stored before it is broadcast, so with any of them the preimage may be out.
+            The first is listed again once a backend has got it.
         returned, returned_ms: the claim that is six blocks deep, and since when.
         lockup: the transaction that this claim spends, without witnesses, while members may need it.
         failure: the code of the reason why no coins will come, or "".

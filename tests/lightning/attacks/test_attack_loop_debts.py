@@ -10,6 +10,7 @@ from worlds.nested import fresh
 from worlds.paying_members import DAY_MS
 
 from cluster.features.channels.protocol.payment_orders import AskPayment, ShowEnded
+from cluster.protocol.machine.step import Now
 from lightning.log.steps import End
 from policy.judging import loops
 from policy.judging.channel_tags import LOOP_OPEN
@@ -77,3 +78,17 @@ def test_a_large_coin_frees_no_other_debt():
     small, _ = world.paid(1_000), world.paid(OPEN - 1_000)
     world.show(world.mined(small, *world.claimed(small, sats=2 * OPEN)))
     assert world.debts().owed_sats == OPEN - 1_000
+
+
+def test_a_restore_under_a_clock_that_was_set_back_does_not_use_an_old_forgiven_again():
+    world = Lenders(3, 4)
+    member, nodes = world.members[3], world.nodes
+    world.forgive(member)
+    world.compact(2 * DAY_MS)
+    copy = list(member.seat.disk)
+    assert world.tags(world.loop(60_000), [3]) == {None}
+    nodes.now = Now(nodes.now.wall_ms - 3 * DAY_MS, nodes.now.monotonic_ms)
+    lose(member, copy)
+    bring_back(world, member)
+    world.compact(400 * DAY_MS)
+    assert world.tags(world.loop(60_000), [3]) == {LOOP_OPEN}

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
 from hashlib import sha256
 
 from msgspec.structs import replace
@@ -22,7 +22,8 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
 from assent._client.payment_state.reporting import Reporter
 from assent._client.state import SyncedWallet, backend_unreachable
-from chain.source import ChainFault, ChainTx, NoEvidence, Tip
+from chain.agreeing import CrossChecked
+from chain.source import ChainFault, ChainTx, NoEvidence, Source, Tip
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.log import Body
@@ -64,7 +65,7 @@ def store_awaited(ledger: Ledger, loop: LoopOutRecord, text: str) -> None:
 
 
 class LoopDriver:
-    """Drives all open loop outs of a wallet. Call `step` after each sync.
+    """Drives all open loop outs of a wallet. Call `step` after each sync, also a failed one.
 
     A command names the `only` one whose preimage it may reveal, since it will not stay for the others' claims.
     """
@@ -81,9 +82,9 @@ class LoopDriver:
             for loop in open_loops(self._wallet.book)
             if loop.claims or loop.failure or self._only in {b"", loop.payment}
         }
-        for claimer in self._drivers.values():
+        for act in (act for it in self._drivers.values() for act in (it.advance, it.claim_unsynced)):
             try:
-                claimer.advance()
+                act()
             except ChainFault as fault:
                 errors.append(backend_unreachable(str(fault)))
             except ClusterError as error:
@@ -97,6 +98,7 @@ class _Claimer:
         self._offer, self._watch = loop.offer, LockupWatch(loop.offer)
         self._script = wallet.book.wallet.script(WalletPath(CHANGE, loop.address_index))
         self._handled: object = None
+        self._unsynced_at = 0.0
 
     def advance(self) -> None:
         """Take steps until one changes nothing."""
@@ -111,9 +113,7 @@ class _Claimer:
             self._loop, fault = loop, None
             try:
                 outputs = self._watch.outputs(source, tip)
-            except (
-                ChainFault
-            ) as error:  # a provider can cause this, by paying the script too often for a server
+            except ChainFault as error:  # a provider can pay the script too often for a server
                 fault, outputs = error, self._last_claimed()
                 wallet.disconnect()
                 wallet.read_blocks()
@@ -125,6 +125,35 @@ class _Claimer:
             self._handled = inputs
             if fault:
                 raise fault
+
+    def claim_unsynced(self) -> None:
+        """Go on with a stored claim through each backend that answers, if the sync fails or stands still."""
+        wallet, payment_id = self._wallet, self._loop.payment
+        synced = wallet.tip if wallet.source else None
+        if (synced and not self._is_stale(synced)) or time.monotonic() < self._unsynced_at:
+            return
+        self._loop = loop_of(wallet.book, payment_id) or self._loop
+        outputs, paying = self._last_claimed(), self._ledger.index.channels.load(payment_id)
+        if not outputs or paying is None or self._loop.returned:
+            return
+        self._unsynced_at = time.monotonic() + _AGAIN_S
+        with ExitStack() as stack:
+            sources, tips = list[Source](), list[tuple[Tip, Source]]()
+            for connect in wallet.connect_each:
+                with suppress(ChainFault, ClusterError):
+                    sources.append(source := stack.enter_context(closing(connect())))
+                    tips.append((source.follow(), source))
+            if not tips:
+                return
+            tip, source = max(tips, key=lambda it: it[0].height)  # a height needs proof of work
+            query = "SELECT height, block FROM tx WHERE txid = ? AND height IS NOT NULL"
+            claims = (claim for claim in self._loop.claims if claim.coin == outputs[0].coin)
+            blocks = (row for claim in claims for row in wallet.book.rows(query, claim.txid))
+            if tip != synced and not any(source.block_at(height) == block for height, block in blocks):
+                self._claim_again(outputs[0], tip, paying, CrossChecked(sources))
+
+    def _is_stale(self, tip: Tip) -> bool:
+        return rules.is_stale(tip, self._ledger.now_ms() // 1000)
 
     def _last_claimed(self) -> list[Locked]:
         """Return the output of the newest claim as the record has it, unless it is known to be gone."""
@@ -159,7 +188,7 @@ class _Claimer:
             stop = StopRecord(now_ms, loop.payment, b"", StopReason.WITHDRAW, "")
             self._store(replace(loop, failure=code if may_be_out else "loop-not-sent"), stop)
         elif locked and not code and may_be_out:
-            self._claim(locked, tip, fee_sats)
+            self._claim(locked, tip, fee_sats, self._wallet.online())
         else:
             store_awaited(self._ledger, loop, text if locked or paying.progress == SENDING else "")
 
@@ -187,14 +216,7 @@ class _Claimer:
         elif mined:
             store_awaited(self._ledger, loop, f"the claim has {depth} of {DEPTH} confirmations")
         elif best and not best.spender and best.sats >= least_sats:
-            # The client may have died before its only broadcast. A provider with the preimage would have refunded.
-            is_undecided = paying.can_succeed and paying.sent_msat is None and not self._is_paid(paying)
-            if len(loop.claims) == 1 and tip.height >= self._offer.timeout and is_undecided:
-                store_awaited(
-                    self._ledger, loop, "the timeout has passed, so the claim waits for the payment's end"
-                )
-            else:
-                self._claim(best, tip, self._estimate_sats())
+            self._claim_again(best, tip, paying, self._wallet.online())
         elif not self._is_gone(best, tip):
             store_awaited(self._ledger, loop, "the chain no longer shows the provider's coins unspent")
         elif loop.failure:
@@ -230,7 +252,17 @@ class _Claimer:
             return not is_ours and tip.height - best.spent_height + 1 >= DEPTH
         return tip.height > self._offer.timeout + _VANISHED_BLOCKS
 
-    def _claim(self, locked: Locked, tip: Tip, wanted_sats: int) -> None:
+    def _claim_again(self, locked: Locked, tip: Tip, paying: ByChannel, source: Source) -> None:
+        wanted_sats = self._estimate_sats()
+        is_undecided = paying.can_succeed and paying.sent_msat is None and not self._is_paid(paying)
+        may_be_late = tip.height >= self._offer.timeout or self._is_stale(tip)
+        if len(self._loop.claims) == 1 and may_be_late and is_undecided:  # it may never have been broadcast
+            text = "the timeout may have passed, so the claim waits for the payment's end"
+            store_awaited(self._ledger, self._loop, text)
+        else:
+            self._claim(locked, tip, wanted_sats, source)
+
+    def _claim(self, locked: Locked, tip: Tip, wanted_sats: int, source: Source) -> None:
         loop, lockup = self._loop, self._watch.lockup
         last = next((claim for claim in reversed(loop.claims) if claim.coin == locked.coin), None)
         fee_sats = rules.next_fee_sats(self._offer, locked, last, tip.height, wanted_sats)
@@ -241,7 +273,7 @@ class _Claimer:
         awaited = f"the claim must be mined by block {self._offer.timeout:_}"
         try:
             with suppress(NoEvidence):
-                self._wallet.online().offer(LoopSecrets.of(loop, self._key).signed(claim, lockup.claim))
+                source.offer(LoopSecrets.of(loop, self._key).signed(claim, lockup.claim))
         except ChainFault:  # its text may quote the witness
             awaited += ", and the chain backend does not take it; choose another with `assent chain use`"
             raise ChainError(
@@ -249,6 +281,9 @@ class _Claimer:
             ) from None
         finally:
             store_awaited(self._ledger, loop, awaited)
+        self._loop = loop_of(self._wallet.book, loop.payment) or loop
+        if len(self._loop.claims) == 1:  # a second entry records the broadcast
+            self._add_claim(locked, fee_sats, tip)
 
     def _add_claim(self, locked: Locked, fee_sats: int, tip: Tip) -> bool:
         loop, paid_sats = self._loop, locked.sats - fee_sats

@@ -10,7 +10,16 @@ from cluster.protocol.records.loop_outs import LoopClaim, LoopOffer
 from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Output, Tx
 from policy.profile.wording import sats
 
-__all__ = ["CLAIM_VSIZE", "DEPTH", "SAFE_BLOCKS", "Locked", "claim_tx", "next_fee_sats", "obstacle"]
+__all__ = [
+    "CLAIM_VSIZE",
+    "DEPTH",
+    "SAFE_BLOCKS",
+    "Locked",
+    "claim_tx",
+    "is_stale",
+    "next_fee_sats",
+    "obstacle",
+]
 
 DEPTH, SAFE_BLOCKS, CLAIM_VSIZE = 6, 72, 152
 _FRESH_TIP_S = 7_200
@@ -34,6 +43,11 @@ class Locked(NamedTuple):
         return stripped if len(stripped) <= MAX_LOCKUP_BYTES else b""
 
 
+def is_stale(tip: Tip, now_s: int) -> bool:
+    """Return True if a tip is so old that a backend may be hiding blocks."""
+    return now_s - tip.time_s > _FRESH_TIP_S
+
+
 def obstacle(
     offer: LoopOffer, locked: Locked | None, tip: Tip, now_s: int, fee_sats: int
 ) -> tuple[str, str] | None:
@@ -49,7 +63,7 @@ def obstacle(
         return late, f"fewer than {SAFE_BLOCKS} blocks are left"
     if (depth := tip.height - locked.height + 1) < DEPTH:
         return late, f"the provider's coins have {depth} of {DEPTH} confirmations"
-    if now_s - tip.time_s > _FRESH_TIP_S:
+    if is_stale(tip, now_s):
         return late, "the newest block is over two hours old; check the chain backend and this device's clock"
     if fee_sats > offer.lockup_sats // 10:
         return late, f"the claim would cost {sats(fee_sats)}, which is over a tenth of the coins"

@@ -40,7 +40,7 @@ class Loans:
 
     def debts(self, now: Now) -> Debts:
         """Return what is owed and what was spent. The cost of an open payment counts in every window."""
-        now_ms, forgiven_ms = self._judge.budget_time(now), self._forgiven_ms(now)
+        now_ms, forgiven_ms = self._judge.budget_time(now), self._forgiven_ms(now.wall_ms)
         owed_sats, costs, unknown = 0, [], self._decisions.unknown
         for loan in self._loans.values():
             is_forgiven = loan.wall_ms < forgiven_ms
@@ -51,17 +51,19 @@ class Loans:
         has_gap = self._gap() != unknown.gap or unknown.wall_ms > forgiven_ms
         return Debts(owed_sats, tuple(costs), has_gap or self._membership.continuity.is_lost)
 
-    def _forgiven_ms(self, now: Now) -> int:
+    def _forgiven_ms(self, now_ms: int) -> int:
         # A time in the future must not count, or it would forgive each new debt at once.
         rules = loop_out_rules(self.profile.channel_rules) if self.profile else ()
-        return min((rule.forgiven_ms if rule.forgiven_ms <= now.wall_ms else 0 for rule in rules), default=0)
+        return min((rule.forgiven_ms if rule.forgiven_ms <= now_ms else 0 for rule in rules), default=0)
 
     def tick(self, turn: Turn) -> None:
         """Store the time of a new gap, so that only a later `forgiven` covers it."""
         membership = self._membership
         is_able = membership.is_ready and not membership.disk.is_full and not self._judge.clock_in_doubt
         if is_able and (gap := self._gap()) != self._decisions.unknown.gap:
-            self._decisions.store(DebtsUnknown(gap, turn.now.wall_ms), turn)
+            # The wall clock may have been set back to before a `forgiven` that has already served.
+            used_ms = self._forgiven_ms(self._judge.budget_time(turn.now))
+            self._decisions.store(DebtsUnknown(gap, max(turn.now.wall_ms, used_ms + 1)), turn)
 
     def left(self, now: Now) -> tuple[int, int]:
         """Return how much more this member may lend, and how much more that may cost."""
