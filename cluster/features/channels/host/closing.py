@@ -23,7 +23,8 @@ from lightning.log import mutual
 from lightning.log.closing_duty import CLOSE_WEIGHT, max_close_fee_sats
 from lightning.log.mutual import CloseSession, Offer
 from lightning.log.sessions import closee_nonce, terms_of
-from lightning.log.state import Stage
+from lightning.log.state import Add, Stage
+from lightning.log.steps import Sign
 from lightning.log.tags import Tag
 from lightning.log.updates import MIN_FEERATE
 from lightning.values import Refusal
@@ -75,12 +76,16 @@ def early_shutdown_due(hosted: Hosted, talk: Talk) -> Action | None:
 
 
 def _is_wanted(hosted: Hosted) -> bool:
-    note = hosted.note
+    """Return True if we should send `shutdown`. BOLT 2 allows no HTLC after it, so one that is proposed goes first."""
+    note, pending = hosted.note, hosted.wallet.records.pending
+    signs = (
+        it for it in (pending.steps if pending else ()) if isinstance(it, Sign) and it.channel == hosted.id
+    )
     return (
         (note.closing is not None and note.closing.is_approved)
         or note.is_shut_down
         or closes_by_itself(hosted)
-    )
+    ) and not any(isinstance(update, Add) for sign in signs for update in sign.updates)
 
 
 def close_due(hosted: Hosted, talk: Talk) -> Action | None:
