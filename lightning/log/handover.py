@@ -40,8 +40,13 @@ def check_preimages_logged(state: State) -> None:
     """
     if any(accepted.preimage is None for accepted in state.accepted):
         raise Refusal(Tag.LOG_STEP, "an accepted HTLC lacks its preimage in the log")
-    if any(held.preimage is None and state.channel(held.forward.incoming.channel) for held in state.forwards):
+    if awaits_forward(state):
         raise Refusal(Tag.LOG_STEP, "a forwarded payment has neither succeeded nor failed yet")
+
+
+def awaits_forward(state: State) -> bool:
+    """Return True if a forward holds up `members`, which can last for days."""
+    return any(it.preimage is None and state.channel(it.forward.incoming.channel) for it in state.forwards)
 
 
 def is_being_funded(channel: Channel) -> bool:

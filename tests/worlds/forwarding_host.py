@@ -59,18 +59,25 @@ class Forwarding:
 
     def allow(self, least=0, most=1_000_000, open_sats=500_000, ids=None):
         """Give every member this rule, with a fee of 1 sat and 0.1%. Without any `ids`, forwarding is off."""
-        ids, wallet_id = self.ids.values() if ids is None else ids, self.wallet.wallet_id
+        ids = self.ids.values() if ids is None else ids
         ranges = ", ".join(f'"{key.hex()}": {{min: {least}sat, max: {most}sat}}' for key in ids)
         rule = f"  forward: {{channels: {{{ranges}}}, open: {open_sats}sat, fee: 1sat, fee_share: 0.1%}}\n"
+
+        def edit(text):
+            text = "".join(line for line in text.splitlines(True) if not line.startswith("  forward:"))
+            return text.replace("\nchannels:\n", "\nchannels:\n" + rule * bool(ids))
+
+        return self.edit_policies(edit)
+
+    def edit_policies(self, edit):
         for name in self._running_nodes():
-            node, at_ms = self.node(name), self.now.wall_ms
+            node, at_ms, wallet_id = self.node(name), self.now.wall_ms, self.wallet.wallet_id
             profiles = node.policies.profiles
-            lines = texts_of(profiles.kept[wallet_id]).text.splitlines(keepends=True)
-            text = "".join(line for line in lines if not line.startswith("  forward:"))
-            text = text.replace("\nchannels:\n", "\nchannels:\n" + rule * bool(ids))
+            text = edit(texts_of(profiles.kept[wallet_id]).text)
             record = profiles.entry_of(Texts(text), wallet_id, at_ms=at_ms, policy_ms=at_ms)
             self.perform(
-                name, node.visited(lambda turn, r=record: turn.store(r, wallet_id), self.now, fresh())
+                name,
+                node.visited(lambda turn, r=record: turn.store(r, self.wallet.wallet_id), self.now, fresh()),
             )
         self.run(ms=6_000)
         return self

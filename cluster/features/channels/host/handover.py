@@ -93,7 +93,7 @@ class HandoverLeader:
             first = upgrades(wallet, state, RECOVERY_RULES)
             entry.add(*first, *drops, *wallet.preimages.steps(state), Handover(self._successor.epoch))
         except Refusal:
-            if not any(map(handover.is_being_funded, state.channels)):
+            if not any(map(handover.is_being_funded, state.channels)) and not handover.awaits_forward(state):
                 now_ms = wallet.context.now_ms
                 self._waits_since_ms = self._waits_since_ms or now_ms
                 entry.may_accept = (now_ms - self._waits_since_ms) % PAUSE_EVERY_MS >= PAUSE_MS
