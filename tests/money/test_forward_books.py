@@ -10,10 +10,14 @@ from worlds.channel_accounts import CHANNELS, Story
 from worlds.channel_client import Hosted
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST, OTHER
+from worlds.channels import SATS
+from worlds.deleted_history import delete_history
+from worlds.forwarding import send_terms
 from worlds.forwarding_host import FEE_MSAT, MSAT, OURS_MSAT, Forwarding
 from worlds.homely import PASS
 from worlds.many_peers import Many
 from worlds.nested import fresh
+from worlds.two_channels import ManyChannels
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.health import health_of
@@ -24,9 +28,11 @@ from assent._client.payment_state.reporting import Reporter
 from assent._device.monitoring import wallet_samples
 from assent._device.monitoring.channel_samples import channel_samples
 from assent.service.delivery.notices import event_notice
+from cluster.errors import Waiting
 from cluster.features.channels.admin.hosted import hosted_health
 from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.protocol.route_terms import own_alias
+from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import Hint
 
@@ -174,6 +180,56 @@ def test_no_restart_or_lost_database_books_a_fee_twice(story, monkeypatch):
     story.purse.lose_database()
     story.check()
     assert (ends(story), metrics(story)) == ([], [4, 0, 4 * FEE_MSAT, 0])
+
+
+def test_the_host_deletes_only_booked_forwards_and_the_books_still_agree(story, monkeypatch):
+    world = story.cluster
+    for module in ("assent._client.channels.forwards", "cluster.features.channels.host.earnings"):
+        monkeypatch.setattr(f"{module}.MAX_BATCH", 2)
+
+    def deleted():
+        return sum(getattr(read(it), "shelf", "") == "forwarded" for it in delete_history(world, HOST))
+
+    forward(story, 5)
+    assert deleted() == 0
+    story.check()
+    forward(story)
+    assert deleted() == 3
+    world.restart(HOST)
+    world.run(ms=6_000)
+    story.purse.lose_database()
+    story.check()
+    assert metrics(story) == [6, 0, 6 * FEE_MSAT, 0]
+
+
+@pytest.mark.parametrize("side", ["up", "down"])
+def test_a_renewal_closes_the_old_channel_only_after_the_forward(story, side):
+    world, sent, old = story.cluster, story.cluster.held(), getattr(story.cluster, side)
+    world.use(old)
+    story.peer = world.peer = ManyChannels(old)
+    world.upload(2)
+    renew = "channel", "renew", getattr(story, side), "--fee", "2sat/vB", "--wait", "0s", *PASS
+    story.purse(*renew, fails=Waiting.exit_code)
+    world.peer.open(SATS, 0)
+    world.wait(lambda: world.blocks.mempool)
+    send_terms(world.confirm())
+    story.purse(*renew, fails=Waiting.exit_code)
+    world.run(ms=3_000)
+    assert world.hosted().parts.channels[world.ids[old]].is_ending and not world.blocks.mempool
+    world.down.release()
+    world.wait(lambda: old.closes)
+    assert story.purse(*renew)["old"]["closing_txid"] and sent.result == sent.preimage
+    story.mine(6)
+    resolve(story, old)
+    story.tally["forward-fee"] = FEE_MSAT
+    check_costs(story)
+
+
+def test_a_wallet_move_is_refused_and_leaves_the_forward_alone(story):
+    world, sent = story.cluster, story.cluster.held()
+    assert story.purse("wallet", "move", *CHANNELS, *PASS, fails=2)["error"]["code"] == "channel-wallet-fixed"
+    world.down.release()
+    world.wait(lambda: sent.result == sent.preimage)
 
 
 def test_the_fees_of_a_former_host_are_booked(tmp_path, monkeypatch, capsys):

@@ -1,9 +1,11 @@
 """A payee behind an unannounced node puts that node's route hint into its invoices, and a payer follows it."""
 
 import pytest
+from money.test_unstored_receipts import hand_over
 from msgspec.structs import replace
 from worlds.channel_client import Purse, lay_down
-from worlds.channel_members import HOST
+from worlds.channel_hosts import Hosts
+from worlds.channel_members import HOST, OTHER
 from worlds.channels import NODE_ID
 from worlds.homely import PASS
 from worlds.http_api import ApiClient, new_token
@@ -61,6 +63,28 @@ def test_all_invoices_have_the_hint_until_it_is_taken_out(purse):
     assert hints(purse) == purse.paths
     assert [it["code"] for it in use(purse, "--off")["warnings"]] == ["no-hint"]
     assert hints(purse) == ()
+
+
+def test_a_new_host_gets_the_hint_unless_it_was_taken_out_or_is_damaged(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr("worlds.channel_client.send_terms", id)
+    cluster = lay_down(tmp_path, monkeypatch, Hosts)
+    purse, paths = (
+        Purse(cluster, tmp_path, monkeypatch, capsys),
+        ((replace(FIRST, source=cluster.peer.node_id),),),
+    )
+    purse.id = cluster.channel_id.hex()
+
+    def repaired():
+        purse("channel", "host", *PASS)
+        return hints(purse)
+
+    use(purse, _text(paths))
+    hand_over(cluster, OTHER)
+    assert (hints(purse), repaired()) == ((), paths)
+    use(purse, "--off")
+    assert repaired() == ()
+    next(purse.datadir.books_dir.glob("*/*.hint")).write_bytes(b"\xff")
+    assert repaired() == () and "use-hint" in purse.said
 
 
 def test_a_program_sets_the_hint(purse):

@@ -12,6 +12,7 @@ from assent._client.channels.books import restore_books
 from assent._client.channels.host_link import HostLink, host_link, refusal_error
 from assent._client.channels.host_search import known_change, known_host
 from assent._client.channels.invoices.receiving import ask_about_all
+from assent._client.channels.route_hints import restore_hints
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, Level
@@ -81,11 +82,13 @@ def change_host(client: ClientSession, known: KnownWallet, name: str, wait_s: fl
 
 
 def repair_host(client: ClientSession, known: KnownWallet) -> HostInfo:
-    """Give the present host this client's copies of the books and its unpaid invoices, where it lacks them."""
+    """Give the present host this client's books, route hints and unpaid invoices, where it lacks them."""
     with host_link(client, known.wallet) as link:
         status = _current_status(link)
         lacking = restore_books(link, status, client.party.datadir, client.progress)
         answer, host = link.ask_about_host(AskHost()), link.host()
+    for text in restore_hints(client, known.wallet, status):
+        client.progress(HostWarned(text))
     with open_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         ask_about_all(client, wallet)
     if answer.trouble is not None:

@@ -7,19 +7,22 @@ from contextlib import suppress
 
 from msgspec import convert
 
+from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import find_channel, invalid_account
 from assent._client.channels.news_line import news_line
 from assent._client.channels.results import Channel, HintHop, RouteHint
 from assent._client.session import ClientSession
-from cluster.errors import ConfigError, UsageError, one_line
+from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.features.channels.protocol.payments import AskHint, Paths, UseHint
+from cluster.features.channels.protocol.requests import Status
+from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.invoices import Hint
 from lightning.values import digest
 
-__all__ = ["parse_hint", "route_hint", "use_route_hint"]
+__all__ = ["parse_hint", "restore_hints", "route_hint", "use_route_hint"]
 
 _HOP = re.compile(r"([0-9a-f]{66}):([0-9]{1,20}):([0-9]{1,10}):([0-9]{1,10}):([0-9]{1,5})")
 
@@ -53,7 +56,21 @@ def use_route_hint(client: ClientSession, wallet: Wallet, channel: str, paths: P
         channel_id = find_channel(_channels(link), channel).id
         if (refused := line.ask(UseHint(bytes.fromhex(channel_id), paths)).refused) is not None:
             raise refusal_error(refused, "the route hint was not stored")
+        folder = BookCopies(client.party.datadir, wallet.wallet_id).made_directory()
+        write_private(folder / f"{channel_id}.hint", _text(paths).encode() if paths else b"")
         return find_channel(_channels(link), channel_id)
+
+
+def restore_hints(client: ClientSession, wallet: Wallet, status: Status) -> list[str]:
+    """Give the host this client's hints for the channels that have none. Return a warning for each that fails."""
+    folder, warnings = BookCopies(client.party.datadir, wallet.wallet_id).directory, []
+    for key in (it.channel.hex() for it in status.channels if it.facts and not it.facts.uses_hint):
+        try:
+            if (path := folder / f"{key}.hint").exists() and (text := read_file(path)):
+                use_route_hint(client, wallet, key, parse_hint(text.decode(errors="replace")))
+        except ClusterError as error:
+            warnings.append(f"channel {key[:12]} needs `assent channel use-hint` again: {error}")
+    return warnings
 
 
 def parse_hint(text: str | None) -> Paths:

@@ -60,7 +60,7 @@ def hint(call: Call, *, prefix: str, wallet: str, upstream: str, lnd: bool) -> N
 def use_hint(call: Call, *, prefix: str, text: str | None, wallet: str, off: bool) -> None:
     """Put a route hint into all new invoices, so that the Assent peer of channel ID can forward payments to you.
 
-    The peer's owner gets HINT from `assent channel hint`. The host stores it, so give it again after a change of host.
+    The peer's owner gets HINT from `assent channel hint`. `assent channel host` here gives it to a new host.
     """
     if off == (text is not None):
         raise UsageError("give either the route hint or --off", code="invalid-hint")

@@ -46,7 +46,7 @@ def host(call: Call, *, name: str, wallet: str, this_node: bool, wait: str, yes:
     """Make the coordinator NAME the host of the channels. The channels stay open, under the same node id.
 
     Run it on a client first. Then as many owners as the wallet's threshold run it on their nodes, within a day.
-    Without NAME, it shows the host, and gives it the books and unpaid invoices that it has lost.
+    Without NAME, it shows the host, and gives it the books, route hints and unpaid invoices that it has lost.
 
     \b
     Examples:

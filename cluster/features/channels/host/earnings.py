@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Container, Sequence
 
@@ -20,7 +21,7 @@ from lightning.log.state import Forwarding, ForwardStage, State
 from lightning.log.steps import CertifiedEntry, Fact, FactKind, Preimage, Seen, Step
 from lightning.preimages import hash_of
 
-_LAST = b"last"
+FORWARDED, _LAST = "forwarded", b"last"
 
 
 class Earnings:
@@ -28,7 +29,9 @@ class Earnings:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet = wallet
-        self._list = wallet.shelves.add("forwarded", tuple[ForwardEnd, int, int])
+        self._list = wallet.shelves.add(FORWARDED, tuple[ForwardEnd, int, int])
+        self._booked = wallet.shelves.add("forwards-booked", int)
+        """By the name of each client that has asked, how many it has booked, in whole pages."""
         self._missed = wallet.shelves.add("missed-forwards", bool)
         """Members report nothing about an incoming channel that has left the log."""
         self._end: ForwardCursor | None = None
@@ -50,12 +53,23 @@ class Earnings:
         ids = (held.forward.id for held in state.forwards)
         return tuple(key for key in ids if counts[key] > f or key in self._missed.open)
 
-    def page(self, after: ForwardCursor) -> ForwardPage:
+    def page(self, after: ForwardCursor, client: bytes) -> ForwardPage:
         """Return the forwards after a cursor. One from before this host was restored gets the first page."""
         start = after.count if self._cursor(_key(after.count)) == after else 0
+        name, booked = self._wallet.context.roster.name_of(client).encode(), start - start % MAX_BATCH
+        if self._booked.open.get(name) != booked:
+            self._booked.put(booked, name, is_open=True)
+        if not start:  # the oldest may be deleted
+            numbers = range(1, self._last().count)
+            start = bisect_left(numbers, True, key=lambda number: bool(self._list.get(_key(number))))
         stop = min(self._last().count, start + MAX_BATCH)
         items = (self._list.get(_key(number)) for number in range(start + 1, stop + 1))
         return ForwardPage(tuple(item[0] for item in items if item), self._cursor(_key(stop)))
+
+    def may_delete(self, key: bytes) -> bool:
+        """Return True for a record before the cursor of every present client that reads the list."""
+        names, booked = (it.name.encode() for it in self._wallet.context.roster.clients), self._booked.open
+        return int.from_bytes(key) < min((booked[name] for name in names if name in booked), default=0)
 
     def with_late_preimages(self, before: State, proof: CertifiedEntry | None) -> State:
         """Return `before` with the preimages that members may have used in a channel that has just left the log."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.features.channels.host.bookings import BOOKED, invoice_key, payment_key
+from cluster.features.channels.host.earnings import FORWARDED
 from cluster.features.channels.host.host import Host
 from cluster.features.channels.host.invoices import INVOICES, Issued
 from cluster.features.channels.host.paying import ledger
@@ -51,6 +52,8 @@ class HostHistory:
                 return not any(
                     invoices.receipts.needs(key, decode(it, bytes), invoices.find) for key, it in items
                 )
+            case ChannelItemRecord() if entry.shelf == FORWARDED:
+                return wallet.money.earnings.may_delete(entry.keys[0])
             case ChannelItemRecord():
                 return entry.is_open or not entry.payload
             case _:

@@ -157,7 +157,7 @@ class Money:
             case AskHint():
                 return hint_news(self._wallet, self.hints, asks)
             case AskForwards():
-                return replace(blank_news(self._wallet), forwards=self.earnings.page(asks.after))
+                return replace(blank_news(self._wallet), forwards=self.earnings.page(asks.after, client))
             case UseHint():
                 self.hints.use(asks.channel, asks.paths)
             case ConfirmBooked():
