@@ -14,7 +14,7 @@ def section(page, title):
 
 
 def test_it_names_every_kind_of_record():
-    table = section("file-formats.md", "Records").split("|---|---|")[1]
+    table = section("file-formats.md", "Records").split("|---|---|")[1].split("\n\n")[0]
     assert sorted(re.findall(r"`([a-z-]+)`", table)) == sorted(all_kinds())
 
 

@@ -14,6 +14,7 @@ def channel(phase, **more):
         "sats": 9_000,
         "ours_sats": 9_000,
         "warnings": (),
+        "forwards": (),
     }
     known |= {"we_fund": True, "is_connected": True, "is_certified": True, "exit_delay_blocks": 144}
     return Channel(**dict.fromkeys(Channel.__struct_fields__) | known | more | {"phase": phase, "htlcs": ()})
