@@ -66,7 +66,11 @@ def fill(
     # If the entry cannot hold every `sign`, the channels that have waited longest get theirs.
     for hosted in sorted(signable, key=lambda each: known_channel(entry.state, each.id).signed_at):
         adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
-        failures = receiver.failures(hosted.id) | forwarder.failures(known_channel(entry.state, hosted.id))
+        channel = known_channel(entry.state, hosted.id)
+        failures = receiver.failures(hosted.id) | forwarder.failures(channel)
+        may_wait = not (adds or failures or hosted.id in rates) and forwarder.batches.delays_sign(channel)
+        if may_wait and not queries.settles_due(entry.state, channel):
+            continue
         for htlc, refusal in _sign(hosted, entry, failures, adds, rates.get(hosted.id)):
             if not htlc.verdicts:  # a forward is checked again for the next entry
                 payer.dropped(htlc, refusal)

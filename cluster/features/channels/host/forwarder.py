@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from cluster.features.channels.host.failed_forwards import FailedForwards
+from cluster.features.channels.host.forward_batches import Batches
 from cluster.features.channels.host.forward_screening import Declined, NotYet, failure_of, screen
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
@@ -61,7 +62,7 @@ class Forwarder:
 
     def __init__(self, wallet: WalletParts, hints: Hints, receiver: Receiver) -> None:
         self._wallet, self._hints, self._receiver = wallet, hints, receiver
-        self._failed = FailedForwards(wallet)
+        self._failed, self.batches = FailedForwards(wallet), Batches(wallet, hints)
         self._waiting: dict[bytes, _Waiting] = {}
         self._rounds: list[Job[object]] = []
         self._pinged: list[Hosted] = []
@@ -152,13 +153,16 @@ class Forwarder:
     def start(self, entry: NextEntry) -> None:
         """Enter, hold or fail each HTLC that the receiver has found to be for another node."""
         now_ms, self._pinged = self._wallet.context.now_ms, []
-        for passing in self._receiver.passing():
-            if len(entry.state.forwards) >= MAX_FORWARDS and 0 < now_ms - passing.since_ms < ENTER_MS:
-                continue  # it was screened when it came, and there is still no place
+        held_back = self.batches.held_back(entry.state, queue := self._receiver.passing())
+        for passing in queue:
+            must_wait = passing.key in held_back or len(entry.state.forwards) >= MAX_FORWARDS
+            if must_wait and 0 < now_ms - passing.since_ms < ENTER_MS:
+                continue  # it was screened when it came
             try:
                 forward = self._screened(entry, passing)
-                entry.add(StartForward(forward))
-                self._waiting[forward.id] = _Waiting(passing, now_ms + ADD_MS)
+                if passing.key not in held_back:
+                    entry.add(StartForward(forward))
+                    self._waiting[forward.id] = _Waiting(passing, now_ms + ADD_MS)
             except Refusal as refusal:
                 if not _may_pass(refusal) or now_ms - passing.since_ms >= ENTER_MS:
                     self._refuse(passing.key[0], passing, refusal)

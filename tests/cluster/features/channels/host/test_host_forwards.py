@@ -9,6 +9,7 @@ from worlds.forwarding_host import FEE_MSAT, MSAT, Router
 from worlds.nested import fresh
 
 from cluster.features.channels.host import probes
+from cluster.features.channels.host.forward_batches import WAIT_MS
 from cluster.features.channels.host.forwarder import ADD_MS
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.forwards import AskForward
@@ -17,7 +18,7 @@ from cluster.features.channels.protocol.route_terms import own_alias
 from cluster.signer.node.owner_commands import Freeze
 from lightning.gossip.verifying import is_signed_by
 from lightning.log.closing_duty import locks_left
-from lightning.log.steps import StartForward
+from lightning.log.steps import Sign, StartForward
 from lightning.log.tags import Tag
 from lightning.onion.codes import UPDATE, Code
 from lightning.onion.payloads import forward_payload
@@ -72,6 +73,25 @@ def test_forwards_wait_for_places_and_for_the_open_sum_beside_our_own_payments(w
         world.wait_quiet()
         assert all(it.result == it.preimage for it in sent)
     assert sum(world.gains_msat()) == 12 * FEE_MSAT - 2 * MSAT
+
+
+@pytest.mark.parametrize(("is_late", "sizes"), [(False, [8, 8, 1]), (True, [3, 8, 6])])
+def test_a_burst_that_begins_with_a_few_goes_on_in_full_batches(world, is_late, sizes):
+    height, sent = world.state.height, [world.offer(sign=i == 2) for i in range(3)]
+    world.wait(lambda: world.state.forwards if is_late else world.state.height > height)
+    sent += [world.offer(sign=i == 13) for i in range(14)]
+    assert world.run(lambda: all(it.result == it.preimage for it in sent), ms=WAIT_MS)
+    world.wait_quiet()
+    steps = (step for entry in world._entries.values() if entry.height > height for step in entry.steps)
+    signs = (it for it in steps if isinstance(it, Sign) and it.channel == world.ids[world.down])
+    assert [len(it.updates) for it in signs] == [*sizes, 0]
+
+
+def test_a_forward_that_its_payee_holds_delays_a_burst_only_for_a_moment(world):
+    world.held()
+    world.down.network.is_holding = False
+    sent = [world.offer(sign=i == 7) for i in range(8)]
+    assert world.run(lambda: all(it.result == it.preimage for it in sent), ms=3 * WAIT_MS)
 
 
 def test_bad_terms_fail_before_the_log(world, monkeypatch):
