@@ -7,20 +7,26 @@ from collections.abc import Container, Iterator
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.group import Group
-from lightning.htlc_duties import HtlcOutputs
+from lightning.htlc_duties import HtlcOutputs, transactions_before
 from lightning.log.capacity import is_small
 from lightning.log.commitments import is_vouched
 from lightning.log.failing import failed_parts, paying_channels
 from lightning.log.paying import open_ids
 from lightning.log.queries import is_at_rest
-from lightning.log.receiving import EXIT_BLOCKS
-from lightning.log.state import Channel, Part, Settle, State
+from lightning.log.receiving import EXIT_BLOCKS, REACH_BLOCKS
+from lightning.log.state import ISOLATION_RULES, Channel, Part, Settle, State
 from lightning.log.steps import Certificate, Fact, FactKind
 from lightning.sightings import Sight, Trace
 from lightning.terms import Htlc
 
 GRACE_BLOCKS = 144
 """How long after its expiry an HTLC of our payment may stay. Waiting loses nothing, and an exit costs fees."""
+
+EARLIER_BLOCKS = (0, REACH_BLOCKS, 2 * REACH_BLOCKS)
+"""How much earlier an incoming HTLC forces an exit, by the number of transactions that go before its claim.
+
+Members may have to reach each other again for each of them. Only dust can have more than two.
+"""
 
 GIVE_UP_BLOCKS = 36
 """How long after its expiry and its commitment a small output of ours may be unspent before it counts as gone."""
@@ -62,12 +68,17 @@ def overdue(state: State, tip: int) -> set[bytes]:
             late = (htlc for htlc in live.htlcs if htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS)
             if any(not is_small(htlc.msat) and htlc.id in open_ids(state, channel.id) for htlc in late):
                 due.add(channel.id)
-    for part in (part for part in incoming_parts(state) if tip >= part.expiry - EXIT_BLOCKS):
-        channel_now = state.channel(part.channel)
-        htlcs = live_htlcs(channel_now) if channel_now else ()
-        if not is_small(part.msat) and any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
-            due.add(part.channel)
-    return due
+    return due | {part.channel for part in incoming_parts(state) if _forces_exit(state, part, tip)}
+
+
+def _forces_exit(state: State, part: Part, tip: int) -> bool:
+    spare_blocks, channel = part.expiry - EXIT_BLOCKS - tip, state.channel(part.channel)
+    if spare_blocks > EARLIER_BLOCKS[-1] or channel is None or is_small(part.msat):
+        return False
+    sizes = {htlc.id: htlc.msat // 1000 for htlc in live_htlcs(channel) if not htlc.is_ours}
+    others_sats = list(sizes.values()) if state.rules >= ISOLATION_RULES else []
+    before = transactions_before(part.msat // 1000, others_sats)
+    return part.id in sizes and spare_blocks <= EARLIER_BLOCKS[before]
 
 
 def incoming_parts(state: State) -> list[Part]:

@@ -4,6 +4,7 @@ import pytest
 from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 
+from cluster.features.channels.admin.figures import exit_height
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
@@ -41,6 +42,19 @@ def hold_payment(cluster):
     cluster.run(ms=2_000)
     [htlc] = live_htlcs(cluster.channel)
     return order, htlc
+
+
+@pytest.mark.parametrize(
+    ("sizes", "blocks"), [((24_000, 3_000), 36), ((24_001, 3_000), 48), ((200_000, 24_001, 3_000), 60)]
+)
+def test_members_exit_earlier_for_each_transaction_that_goes_before_a_claim(sizes, blocks):
+    cluster = Cluster().accept()
+    invoice, expiry = cluster.invoice(1_000 * sum(sizes)), cluster.blocks.tip + 147
+    cluster.tamper = lambda member, order, reply: None if isinstance(order, AskPreimage) else reply
+    for sats in sizes:
+        cluster.peer.pay(invoice.invoice, expiry, 1_000 * sats)
+    cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
+    assert exit_height(cluster.hosted().parts.records.state, cluster.channel) == expiry - blocks
 
 
 def test_a_second_coordinator_gets_an_accepted_htlc_claimed_when_the_host_is_gone():

@@ -222,6 +222,11 @@ class Run:
         closing, htlcs = thief.closing, thief.link.htlcs()
         if closing is None:
             heights = [htlc.expiry + (GRACE_BLOCKS if htlc.is_ours else -EXIT_BLOCKS) for htlc in htlcs]
+            incoming = [htlc for htlc in htlcs if not htlc.is_ours]
+            behind = [
+                it for it in incoming if any(other.msat > 8_000 * (it.msat // 1_000) for other in incoming)
+            ]
+            heights += [it.expiry - EXIT_BLOCKS - waits * HTLC_WINDOW for it in behind for waits in (1, 2)]
             heights += [
                 it.expiry + FORWARD_GRACE_BLOCKS for it in self.forwards if it.channel == thief.link.id
             ]

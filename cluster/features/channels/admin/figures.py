@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from lightning.forward_duties import FORWARD_GRACE_BLOCKS, undecided
 from lightning.group import Group
-from lightning.htlc_deadlines import GRACE_BLOCKS, htlcs_in_flight, incoming_parts, overdue
+from lightning.htlc_deadlines import EARLIER_BLOCKS, GRACE_BLOCKS, htlcs_in_flight, incoming_parts, overdue
 from lightning.log.book_life import book_warning
 from lightning.log.closing_duty import locks_left
 from lightning.log.queries import is_at_rest
@@ -39,7 +39,8 @@ def exit_height(state: State, channel: Channel) -> int | None:
     accepted = (each for each in state.accepted if any(part.channel == channel.id for part in each.parts))
     alone = replace(state, channels=(channel,), accepted=tuple(accepted))
     expiries = {htlc.expiry for htlc in htlcs_in_flight(channel)}
-    heights = sorted({expiry + blocks for expiry in expiries for blocks in (-EXIT_BLOCKS, GRACE_BLOCKS)})
+    offsets = (GRACE_BLOCKS, *(-EXIT_BLOCKS - blocks for blocks in EARLIER_BLOCKS))
+    heights = sorted({expiry + blocks for expiry in expiries for blocks in offsets})
     # The members' own rule decides among the few heights. A node computes this in its main loop for every status.
     first = bisect_left(heights, True, key=lambda tip: bool(overdue(alone, tip)))
     forwarded = (it.expiry + FORWARD_GRACE_BLOCKS for it in undecided(state) if it.channel == channel.id)

@@ -8,9 +8,10 @@ import pytest
 from tests.lightning.simulation.forwards.endings import ENDINGS
 from tests.lightning.simulation.forwards.openings import OPENINGS
 from tests.lightning.simulation.forwards.rules import RULES
-from tests.lightning.simulation.forwards.run import plots_of
+from tests.lightning.simulation.forwards.run import Forwarded, plots_of
 from tests.lightning.simulation.plan import FIRST_WITH_FORWARDS, plan_of
 from tests.lightning.simulation.rules import run_without
+from tests.lightning.simulation.run import HTLC_WINDOW
 
 PINNED = {
     "forward-verdicts": 104270,
@@ -99,3 +100,18 @@ def test_two_forwards_of_one_hash_are_claimed_after_one_transaction_with_annexes
     outcomes = (run_without(None, seed) for seed in islice(alike(102260), 30))
     outcome = next(each for each in outcomes if each.counts["claims with an annex, batched"])
     assert outcome.fault == "" and outcome.counts["forwards claimed on chain, upstream by members"] == 2
+
+
+@pytest.mark.slow
+def test_a_small_forward_is_claimed_after_a_large_one_although_every_meeting_is_late(monkeypatch):
+    end = Forwarded._end
+
+    def outcomes():
+        for schedule in range(1, 7):
+            monkeypatch.setattr(Forwarded, "_end", lambda run, seed=schedule: (run.luck.seed(seed), end(run)))
+            yield run_without(None, 101381)
+
+    monkeypatch.setattr(Forwarded, "_gap", lambda run: HTLC_WINDOW)
+    assert {each.fault for each in outcomes()} == {""}
+    monkeypatch.setattr("lightning.htlc_deadlines.EARLIER_BLOCKS", (0, 0, 0))
+    assert any(each.lost_sats > 5_000 for each in outcomes())
