@@ -76,6 +76,11 @@ class Forwarded(hostile_host.Attacked):
             hostile_host.bad_luck(self)
         super().entered(forward)
 
+    def _meet(self):
+        super()._meet()
+        if not self.forwards:  # a crash that the meeting did not reach must not stop the first forward
+            self.members.crash_in = 0
+
     def first_timeout(self):
         return next((each for each in self.chain.confirmed if self.kind_of(each).endswith("-timeout")), None)
 
