@@ -140,6 +140,7 @@ def test_payments_go_on_with_an_invalid_file_and_its_webhook_catches_up_once_it_
         ran = cluster.run(CLIENT, "service", "run", "--background", passphrase=True)
         assert (ran.need()["parties"], f"{settings}:1: batch_size" in ran.talk) == (["client"], True)
         assert "settings-unusable" in health_codes(cluster)
+        shop.requests, shop.accepted = [], []  # the first service may have posted earlier tests' deposits
         wallet.fund(1_000_000)
         wallet.ask_to_pay(56_000)
         wallet.approve()
