@@ -156,7 +156,8 @@ class Forwarder:
         held_back = self.batches.held_back(entry.state, queue := self._receiver.passing())
         for passing in queue:
             must_wait = passing.key in held_back or len(entry.state.forwards) >= MAX_FORWARDS
-            if must_wait and 0 < now_ms - passing.since_ms < ENTER_MS:
+            until_ms = passing.since_ms + ENTER_MS + self.batches.extra_ms(passing)
+            if must_wait and passing.since_ms < now_ms < until_ms:
                 continue  # it was screened when it came
             try:
                 forward = self._screened(entry, passing)
@@ -164,7 +165,7 @@ class Forwarder:
                     entry.add(StartForward(forward))
                     self._waiting[forward.id] = _Waiting(passing, now_ms + ADD_MS)
             except Refusal as refusal:
-                if not _may_pass(refusal) or now_ms - passing.since_ms >= ENTER_MS:
+                if not _may_pass(refusal) or now_ms >= until_ms:
                     self._refuse(passing.key[0], passing, refusal)
 
     def _screened(self, entry: NextEntry, passing: Passing) -> Forward:
