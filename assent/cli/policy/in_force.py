@@ -21,10 +21,11 @@ from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
 from assent.cli.policy.changes import CHANGES
 from assent.cli.policy.explain import OWNER_TOOLS, show_budgets
-from assent.cli.policy.lint import TOOLS
+from assent.cli.policy.lint import lint
 from assent.cli.policy.new import policy_new
 from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.cli.policy.upgrade import policy_upgrade
+from assent.cli.policy.who_can import who_can
 from assent.events import Level
 from cluster.admin.pending import Difference
 from cluster.errors import one_line
@@ -34,7 +35,7 @@ from policy.comparing.diff import compare
 __all__ = ["policy"]
 
 
-@click.group(commands=[*TOOLS, *OWNER_TOOLS, *CHANGES, policy_allow, policy_new, policy_upgrade])
+@click.group(commands=[lint, who_can, *OWNER_TOOLS, *CHANGES, policy_allow, policy_new, policy_upgrade])
 def policy() -> None:
     """Show, test and change the rules by which a node signs."""
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from profiles.harness import NOW_MS, PROFILE, profile
 from profiles.surveys import surveyed
 
-from assent.cli.policy.lint import read_profiles
+from assent.cli.policy.profile_sets import read_profiles
 from policy.exposure.answers import Member, ask
 from policy.exposure.bands import cells, signs, subsets
 from policy.exposure.circumstances import MAX_CIRCUMSTANCES, circumstances_of

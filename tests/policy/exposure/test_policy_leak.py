@@ -17,7 +17,7 @@ from profiles.harness import PROFILE, profile
 from worlds.repeats import ALL
 from worlds.values import replace
 
-from assent.cli.policy.lint import read_profiles
+from assent.cli.policy.profile_sets import read_profiles
 from policy.budget.book import Book
 from policy.exposure.answers import Member, facts_for, waited
 from policy.exposure.bands import satisfied, thresholds

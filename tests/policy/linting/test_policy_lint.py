@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from profiles.harness import NOW_MS, PROFILE, profile, wallet
 
-from assent.cli.policy.lint import read_profiles
+from assent.cli.policy.profile_sets import read_profiles
 from policy.linting.profile import Known, Severity, lint
 from policy.linting.remarks import Names
 

@@ -1,0 +1,201 @@
+"""`assent policy who-can`: show which nodes can sign which payments, and what a thief could take."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from assent.cli.call import Call, common
+from assent.cli.policy.profile_sets import (
+    by_role,
+    read_profiles,
+    roles_option,
+    shared_base_option,
+    survey_of,
+    threshold_option,
+)
+from assent.cli.policy.thefts import loss_lines, routing_facts, routing_lines, token_report
+from assent.cli.policy.wrapping import WIDTH, wrapped
+
+if TYPE_CHECKING:
+    from policy.exposure.bands import Quorum
+    from policy.exposure.survey import Band, Survey
+
+__all__ = ["who_can"]
+
+
+@click.command("who-can", short_help="Show who can sign what, and what a thief could take.")
+@common
+@click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
+@threshold_option
+@roles_option
+@click.option(
+    "--stolen",
+    multiple=True,
+    help=(
+        "Compute the worst loss if the nodes with these roles are stolen together, such as home,phone. "
+        "Can be repeated (default: each node on its own)."
+    ),
+)
+@shared_base_option
+def who_can(
+    call: Call,
+    *,
+    files: tuple[Path, ...],
+    threshold: int,
+    roles: str,
+    stolen: tuple[str, ...],
+    base: Path | None,
+) -> None:
+    """Show which nodes can sign which payments, and the worst loss if devices or a token are stolen.
+
+    Give one policy file for each node of the wallet.
+    """
+    named = by_role(read_profiles(files, base), roles)
+    survey = survey_of(named, threshold, stolen)
+    token_facts, token_lines = token_report(call, named, threshold)
+    call.output.give(
+        {**_facts(survey), "stolen_token": token_facts}, "\n".join(_survey_lines(survey, token_lines))
+    )
+
+
+def _facts(survey: Survey) -> dict[str, object]:
+    return {
+        "threshold": survey.t,
+        "roles": list(survey.roles),
+        "bands": [
+            {
+                "place": band.place.name,
+                "above_sats": band.above,
+                "up_to_sats": band.up_to,
+                "answers": {
+                    role: {
+                        "need": "never" if answer.need is None else answer.need.words,
+                        "tiers": list(answer.tiers),
+                        "codes": list(answer.codes),
+                    }
+                    for role, answer in band.answers.items()
+                },
+                "alone": _lists(band.alone),
+                "after_waiting": _lists(band.waiting),
+                "with_yeses": _lists(band.asked),
+                "before_or_after": _lists(band.asked_early),
+            }
+            for band in survey.bands
+        ],
+        "after_loss": [
+            {"lost": list(remaining.lost), "largest_sats": dict(remaining.places)}
+            for remaining in survey.kept
+        ],
+        "rescue": {
+            "places": list(survey.rescue.places),
+            "always": list(survey.rescue.always),
+            "gap": survey.rescue.gap,
+        },
+        "worst_losses": [
+            {
+                "stolen": list(loss.stolen),
+                "window": str(loss.window),
+                "place": loss.place or "any",
+                "sats": loss.sats,
+                "fees_sats": loss.fees_sats,
+                "total_sats": loss.total_sats,
+                "loop_out_sats": loss.loop_out_sats,
+                "exact": loss.exact,
+                "waits": loss.waits,
+                "plan": [
+                    {"place": p.place, "signers": list(p.signers), "payments": p.payments, "sats": p.sats}
+                    for p in loss.plan
+                ],
+            }
+            for loss in survey.losses
+        ],
+        "routing": routing_facts(survey),
+        "notes": list(survey.notes),
+        "unchecked": list(survey.unchecked),
+    }
+
+
+def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
+    return [sorted(quorum) for quorum in quorums]
+
+
+def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
+    from policy.explaining.prose import OFFER_PROVES
+    from taproot import offer_of
+
+    lines = [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
+    for place in dict.fromkeys(band.place for band in survey.bands):
+        lines += ["", f"Pay {place.name}" if not place.own else "Move coins within the wallet"]
+        lines += _band_lines(survey, [band for band in survey.bands if band.place == place])
+    if any(offer_of(band.place.script) for band in survey.bands):
+        lines += ["", *wrapped(OFFER_PROVES, "", "")]
+    lines += ["", f"After losing any {len(survey.roles) - survey.t}, in one payment, with every approval:"]
+    for remaining in survey.kept:
+        limits = [
+            f"{name} {'everything' if max_sats is None else f'up to {max_sats:_}'}"
+            for name, max_sats in remaining.places
+            if max_sats != 0 and name != "the wallet itself"
+        ]
+        lost = " and ".join(remaining.lost) or "nothing"
+        lines += wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
+    if survey.rescue.always:
+        lines += wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
+    else:
+        lines += wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
+    lines += ["", *loss_lines(survey), "", *token_lines, *routing_lines(survey)]
+    return [*lines, *(line for note in survey.notes for line in wrapped(f"Note: {note}.", "", "  "))]
+
+
+def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
+    if all(answer.need is None for band in bands for answer in band.answers.values()):
+        return ["  never, by nobody"]
+    width = max(7, min(11, (WIDTH - 22) // len(survey.roles)))
+    shown = "".join(f"{role[: width - 1]:<{width}}" for role in survey.roles)
+    lines = [f"  {'up to':<20}{shown}".rstrip()]
+    for band in bands:
+        top = "any amount" if band.up_to is None else f"{band.up_to:_}"
+        words = "".join(
+            f"{_short_requirement(None if answer.need is None else answer.need.words):<{width}}"
+            for answer in band.answers.values()
+        )
+        lines.append(f"  {top:<20}{words}".rstrip())
+        lines += wrapped(_quorum_words(survey, band), "      ", "        ")
+    if bands[0].place.by_channel:
+        lines.append(f"  Whoever steals {survey.t} of the nodes can still take all that the channels hold.")
+    return lines
+
+
+def _short_requirement(need: str | None) -> str:
+    if need is None:
+        return "never"
+    parts = need.split("+")
+    return need if len(parts) == 1 else "+".join(part[0] for part in parts[:-1]) + "+" + parts[-1][:4]
+
+
+def _quorum_words(survey: Survey, band: Band) -> str:
+    if not band.asked:
+        return "no quorum signs it"
+    parts = []
+    if band.alone:
+        parts.append(f"by themselves: {_groups(survey, band.alone)}")
+    if set(band.waiting) - set(band.alone):
+        parts.append(f"after a wait: {_groups(survey, band.waiting)}")
+    if set(band.asked_early) - set(band.waiting):
+        parts.append(f"with every approval: {_groups(survey, band.asked_early)}")
+    if set(band.asked) - set(band.asked_early) - set(band.waiting):
+        parts.append(f"with their approval, after a wait for the others: {_groups(survey, band.asked)}")
+    return "; ".join(parts)
+
+
+def _groups(survey: Survey, quorums: Sequence[Quorum]) -> str:
+    from math import comb
+
+    sizes = {len(quorum) for quorum in quorums}
+    if len(sizes) == 1 and len(quorums) == comb(len(survey.roles), min(sizes)):
+        return f"any {min(sizes)}"
+    names = ["+".join(role for role in survey.roles if role in quorum) for quorum in quorums]
+    return ", ".join(names[:6]) + (f" and {len(names) - 6} more" if len(names) > 6 else "")
