@@ -8,39 +8,35 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
 import msgspec
 
 from assent._client import holdings
 from assent._client.addresses.addresses import address_for_key
-from assent._client.books.export import csv_lines
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
 from assent._client.channels.loop_out.results import list_loop_outs
 from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
 from assent._client.payment_state.event_log import EventLog
-from assent._client.payments.authority import Authority
-from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.paging import page_of_payments, payment_with_id, wallet_with_id, wallet_with_key
 from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo, outcome_of
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.token_changes import change_payment
-from assent._client.records import wallets_of_client
-from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent._client.tokens.tokens import TokenStore
 from assent._device.monitoring import Health, device_parties, health, metrics_text
 from assent.events import Progress
 from assent.http import bodies
 from assent.http.channels import ChannelReader
+from assent.http.client_access import ClientAccess, party_of
 from assent.http.commits import Commits
+from assent.http.exporting import Exporter
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
 from assent.http.loop_outs import loop_out_with_id, start_for_token
@@ -48,11 +44,10 @@ from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
 from assent.http.sharing import Shared
 from assent.http.source_intake import SourceIntake
-from assent.http.threads import WorkThread, busy, stop_threads
+from assent.http.threads import WorkThread, stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.party import Party
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import Origin, Role
@@ -68,8 +63,6 @@ __all__ = ["Call", "Handlers", "Reply"]
 _Input = TypeVar("_Input")
 
 _MOST_QUEUED, _MOST_SLOW = 1_000, 16
-_MOST_EXPORTS = 2
-_LINES_PER_CHUNK = 200
 _CHECK_CALLER_S = 1.0
 _REUSE_READINGS_S = 1.0
 """How long health and metrics are reused, which limits how often callers can make a signer answer."""
@@ -119,7 +112,7 @@ class Handlers:
         desks: dict[bytes, OfferDesk],
         loop_out: LoopOutConfig | None = None,
     ) -> None:
-        self._datadir, self._keys, self._identity = datadir, keys, keys.identity()
+        self._datadir, self._client = datadir, ClientAccess(keys)
         self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
         self._monitoring = WorkThread("http-monitoring", _MOST_SLOW)
         self._writes = WalletThread(progress, datadir, "writes", _MOST_QUEUED)
@@ -128,9 +121,8 @@ class Handlers:
         self._chain = WalletThread(progress, datadir, "chain", _MOST_SLOW)
         self._host = WalletThread(progress, datadir, "invoices", _MOST_QUEUED)
         self._loops, self._loop_config = WalletThread(progress, datadir, "loop-outs", _MOST_SLOW), loop_out
-        self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
-        self._free_exports = list(self._exports)
-        self._intake = Intake(self._writes, self._authority)
+        self._exporter = Exporter(progress, datadir, _MOST_SLOW)
+        self._intake = Intake(self._writes, self._client.authority)
 
         def desk_of(wallet_id: bytes) -> OfferDesk:
             from assent._client.channels.offer_replies import OfferDesk  # it loads channel code
@@ -138,7 +130,7 @@ class Handlers:
             return desks.setdefault(wallet_id, OfferDesk(datadir))
 
         self._sources = SourceIntake(self._intake, desk_of)
-        self._invoices = InvoiceIntake(self._host, self._session)
+        self._invoices = InvoiceIntake(self._host, self._client.session)
         self._channels = ChannelReader(datadir, keys)
         self._latest, self._commits = Shared[str](), Commits(datadir)
         self._health, self._metrics = Shared[Health](_REUSE_READINGS_S), Shared[bytes](_REUSE_READINGS_S)
@@ -148,7 +140,7 @@ class Handlers:
         """Close the wallets and end the threads."""
         self._commits.close()
         with_wallets = [self._writes, self._reads, self._coins, self._chain, self._host, self._loops]
-        with_wallets += self._exports
+        with_wallets += self._exporter.threads
         for wallets in with_wallets:
             wallets.close()
         others = (self._checking, self._monitoring, self._channels.thread)
@@ -191,7 +183,7 @@ class Handlers:
         new, is_new = await self._writes.run(
             call.wallet,
             call.token,
-            lambda wallet: address_for_key(_party(wallet), wallet, key, label, token=call.token),
+            lambda wallet: address_for_key(party_of(wallet), wallet, key, label, token=call.token),
         )
         return Reply(bodies.AddressReply(new.address, new.index, new.theft), 201 if is_new else 200)
 
@@ -264,7 +256,7 @@ class Handlers:
             planner = ReplacementPlanner(
                 wallet, call.payment_id, role, fee, on_chain, intent=intending_of(intent)
             )
-            return change_payment(planner, self._authority(wallet), call.token)
+            return change_payment(planner, self._client.authority(wallet), call.token)
 
         holder = await self._holder(call)
         try:
@@ -272,7 +264,9 @@ class Handlers:
         except ChainError as error:
             if error.code != "backend-unreachable":
                 raise
-            info = await self._chain.run(holder, call.token, lambda wallet: change(self._synced(wallet)))
+            info = await self._chain.run(
+                holder, call.token, lambda wallet: change(self._client.synced(wallet))
+            )
         return Reply(_with_outcome(info, call.token))
 
     async def preview_payment(self, call: Call[bodies.PreviewRequest]) -> Reply:
@@ -280,8 +274,8 @@ class Handlers:
 
         def preview(wallet: SyncedWallet) -> Preview:
             order = preview_order(wallet, call.given)
-            plan = PaymentPlanner(self._synced(wallet), order)()
-            return preview_plan(self._session(wallet), wallet, plan)
+            plan = PaymentPlanner(self._client.synced(wallet), order)()
+            return preview_plan(self._client.session(wallet), wallet, plan)
 
         return Reply(await self._chain.run(call.wallet, call.token, preview))
 
@@ -306,29 +300,7 @@ class Handlers:
 
     async def export_csv(self, call: Call[bodies.Nothing]) -> Reply:
         """Stream the books."""
-        return Reply(self._export(call))
-
-    async def _export(self, call: Call[bodies.Nothing]) -> AsyncGenerator[bytes, None]:
-        if not self._free_exports:
-            raise busy()
-        wallets, started = self._free_exports.pop(), list[Generator[str, None, None]]()
-
-        def start(wallet: SyncedWallet) -> bytes:
-            started.append(csv_lines(wallet))
-            return _chunk(started[0])
-
-        def end() -> None:
-            for lines in started:
-                lines.close()
-
-        try:
-            chunk = await wallets.run(call.wallet, call.token, start)
-            while chunk:
-                yield chunk
-                chunk = await wallets.thread.run(lambda: _chunk(started[0]))
-        finally:
-            wallets.thread.clean_up(end)  # only that thread may end the export's transaction
-            self._free_exports.append(wallets)
+        return Reply(self._exporter.stream(call.wallet, call.token))
 
     async def list_channels(self, call: Call[bodies.Nothing]) -> Reply:
         """Return the token's channel wallets with their channels."""
@@ -347,7 +319,7 @@ class Handlers:
         channel = await self._host.run(
             call.wallet,
             call.token,
-            lambda w: use_route_hint(self._session(w), w.known.wallet, call.channel, paths),
+            lambda w: use_route_hint(self._client.session(w), w.known.wallet, call.channel, paths),
         )
         return Reply(bodies.ChannelReply(call.wallet, channel, TRUSTED))
 
@@ -365,7 +337,7 @@ class Handlers:
         invoice = await self._host.run(
             call.wallet,
             call.token,
-            lambda w: cancel_invoice(self._session(w), w, call.invoice, token=call.token.id),
+            lambda w: cancel_invoice(self._client.session(w), w, call.invoice, token=call.token.id),
         )
         return Reply(bodies.InvoiceReply(invoice))
 
@@ -385,7 +357,9 @@ class Handlers:
     async def create_loop_out(self, call: Call[bodies.LoopOutRequest]) -> Reply:
         """Start a loop out, or return the one that has its key."""
         start = partial(start_for_token, self._loop_config, call.token, call.given)
-        loop, is_new = await self._loops.run(call.wallet, call.token, lambda w: start(self._session(w), w))
+        loop, is_new = await self._loops.run(
+            call.wallet, call.token, lambda w: start(self._client.session(w), w)
+        )
         return Reply(bodies.LoopOutReply(loop), 201 if is_new else 200)
 
     async def list_loop_outs(self, call: Call[bodies.Nothing]) -> Reply:
@@ -420,33 +394,6 @@ class Handlers:
         self._document = self._document or msgspec.json.encode(openapi_document())
         return Reply(self._document)
 
-    def _authority(self, wallet: SyncedWallet) -> Authority:
-        return Authority(self._identity, _party(wallet).need_roster().cluster_id, wallet.ledger.wallet_id)
-
-    def _session(self, wallet: SyncedWallet) -> ClientSession:
-        with wallet.ledger.locked():
-            return ClientSession(
-                wallet.progress, _party(wallet), self._keys, wallets_of_client(_party(wallet))
-            )
-
-    def _synced(self, wallet: SyncedWallet) -> SyncedWallet:
-        """Sync a wallet for a new draft. Raise ChainError if the chain backend is unreachable."""
-        was_connected = wallet.source is not None
-        wallet.sync()
-        if was_connected and wallet.source is None:
-            wallet.sync()  # a backend closes a connection that has been idle
-        wallet.online()
-        with wallet.ledger.locked():
-            _party(wallet).load_roster()  # a client may have been added since the wallet was opened
-        if _party(wallet).need_roster().has_had_several_clients:
-            look_at_other_clients(self._session(wallet), wallet)
-        return wallet
-
-
-def _party(wallet: SyncedWallet) -> Party:
-    assert wallet.ledger.party is not None  # the service runs on a client
-    return wallet.ledger.party
-
 
 def _shown_to(token: TokenRecord, info: PaymentInfo) -> PaymentInfo:
     """Return a payment as a token sees it. The number shows that an approver saw the requester, so only that has it."""
@@ -475,7 +422,3 @@ def _events(wallet: SyncedWallet, query: bodies.EventQuery) -> bodies.EventList:
     with wallet.book.reading():
         events = log.after(query.after, query.limit)
         return bodies.EventList(tuple(events), events[-1].cursor if events else log.latest())
-
-
-def _chunk(lines: Iterator[str]) -> bytes:
-    return "".join(islice(lines, _LINES_PER_CHUNK)).encode()

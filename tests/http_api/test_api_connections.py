@@ -19,7 +19,7 @@ from worlds.http_api import Answer, ApiClient, PaperApi
 from worlds.paper_money import Pocket
 from worlds.waiting import eventually
 
-from assent.http import app, connections, handlers
+from assent.http import app, connections, exporting
 from cluster.errors import ConfigError
 
 Connect = Callable[..., socket.socket]
@@ -121,7 +121,7 @@ def test_a_caller_that_does_not_read_loses_its_export(
         finally:
             ended.append(True)
 
-    monkeypatch.setattr(handlers, "csv_lines", endless)
+    monkeypatch.setattr(exporting, "csv_lines", endless)
     monkeypatch.setattr(connections, "_READ_REPLY_S", 0.2)
     for other in ("_HEADERS_S", "_IDLE_S"):
         monkeypatch.setattr(connections, other, 3_600)

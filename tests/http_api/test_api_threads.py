@@ -15,7 +15,7 @@ from worlds.waiting import eventually
 
 from assent._client.payments import paging
 from assent._client.tokens.tokens import revoke_token
-from assent.http import handlers, intake, threads
+from assent.http import exporting, handlers, intake, threads
 from assent.http.wallets import WalletThread
 from cluster.errors import StateError
 from cluster.process.party import opened
@@ -93,7 +93,7 @@ def test_a_hanging_backend_and_hanging_exports_hold_up_nothing_else(
 ) -> None:
     api.pocket.node.away = True
     monkeypatch.setattr(api.pocket.node, "follow", backend := Held(api.pocket.node.follow))
-    monkeypatch.setattr(handlers, "_chunk", export := Held(handlers._chunk))
+    monkeypatch.setattr(exporting, "_chunk", export := Held(exporting._chunk))
     exports = [pool.submit(client.get, "export.csv") for _ in range(2)]
     previews = [pool.submit(client.post, "previews", PREVIEW)]
     eventually(lambda: backend.calls and len(export.calls) == 2)
@@ -115,7 +115,7 @@ def test_a_hanging_backend_and_hanging_exports_hold_up_nothing_else(
 def test_an_export_that_fails_halfway_is_not_ended_and_the_next_works(
     client: ApiClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    whole, chunk, sent = client.get("export.csv").body, handlers._chunk, []
+    whole, chunk, sent = client.get("export.csv").body, exporting._chunk, []
 
     def first_only(lines: Iterator[str]) -> bytes:
         if sent:
@@ -123,9 +123,9 @@ def test_an_export_that_fails_halfway_is_not_ended_and_the_next_works(
         sent.append(chunk(lines))
         return sent[0]
 
-    monkeypatch.setattr(handlers, "_LINES_PER_CHUNK", 2)
+    monkeypatch.setattr(exporting, "_LINES_PER_CHUNK", 2)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(handlers, "_chunk", first_only)
+        patch.setattr(exporting, "_chunk", first_only)
         with pytest.raises(Exception, match=r"IncompleteRead|reset"):
             client.get("export.csv")
     assert client.get("export.csv").body == whole != sent[0]

@@ -91,7 +91,7 @@ def test_a_running_http_api_warns_of_a_theft_for_new_and_known_keys(solo):
 def test_a_running_http_api_looks_at_the_payments_of_a_later_client(started, monkeypatch):
     solo, looks = started("solo", offline=("spare",)), []
     solo.create()
-    monkeypatch.setattr("assent.http.handlers.look_at_other_clients", lambda *what: looks.append(what))
+    monkeypatch.setattr("assent.http.client_access.look_at_other_clients", lambda *what: looks.append(what))
     solo.earn(BTC // 2)
     order = {"outputs": [{"address": MINER, "sats": 50_000}], "fee_rate": 2}
     with api_of(solo) as api:
