@@ -134,38 +134,13 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
             row = entry.id, entry.received_msat - entry.sent_msat, body, is_restored
             db.execute("INSERT OR IGNORE INTO forward VALUES (NULL, ?, ?, ?, ?)", row)
         case LoopOutRecord():
-            db.execute(
-                "INSERT INTO loop_out (payment, hash, is_open, body) VALUES (?1, ?2, ?3, ?4)"
-                " ON CONFLICT (payment) DO UPDATE SET is_open = ?3, body = ?4, awaited = ''",
-                (entry.payment, entry.offer.payment_hash, not entry.ended_ms, body),
-            )
-            if is_restored and entry.ended_ms:
-                db.execute("UPDATE loop_out SET is_reported = 1 WHERE payment = ?", (entry.payment,))
+            _index_loop_out(db, entry, body, is_restored=is_restored)
         case InvoiceRecord():
-            db.execute(
-                "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",
-                (entry.payment_hash, entry.key, entry.expires_ms, body),
-            )
-            if entry.invoice:
-                db.execute(
-                    _LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, INVOICE_TOKEN.get(entry))
-                )
+            _index_invoice(db, entry, body)
         case InvoicePaidRecord():
-            db.execute(
-                "UPDATE app_transaction SET is_paid = 1 WHERE hash = ? AND NOT is_sent", (entry.payment_hash,)
-            )
-            db.execute(
-                "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
-                " WHERE hash = ? AND paid IS NULL",
-                (body, entry.at_ms, is_restored, entry.payment_hash),
-            )
-            db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 1, ?)", (entry.at_ms, entry.payment_hash))
+            _index_paid_invoice(db, entry, body, is_restored=is_restored)
         case InvoiceCancelledRecord():
-            db.execute("INSERT OR IGNORE INTO cancelled_invoice VALUES (?, ?)", (entry.payment_hash, body))
-            db.execute(
-                "UPDATE own_invoice SET is_reported = ? WHERE hash = ? AND paid IS NULL",
-                (is_restored, entry.payment_hash),
-            )
+            _index_cancelled_invoice(db, entry, body, is_restored=is_restored)
         case _:
             pass
 
@@ -238,3 +213,42 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
         db.execute(
             "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)
         )
+
+
+def _index_loop_out(db: Connection, entry: LoopOutRecord, body: bytes, *, is_restored: bool) -> None:
+    db.execute(
+        "INSERT INTO loop_out (payment, hash, is_open, body) VALUES (?1, ?2, ?3, ?4)"
+        " ON CONFLICT (payment) DO UPDATE SET is_open = ?3, body = ?4, awaited = ''",
+        (entry.payment, entry.offer.payment_hash, not entry.ended_ms, body),
+    )
+    if is_restored and entry.ended_ms:
+        db.execute("UPDATE loop_out SET is_reported = 1 WHERE payment = ?", (entry.payment,))
+
+
+def _index_invoice(db: Connection, entry: InvoiceRecord, body: bytes) -> None:
+    db.execute(
+        "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",
+        (entry.payment_hash, entry.key, entry.expires_ms, body),
+    )
+    if entry.invoice:
+        db.execute(_LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, INVOICE_TOKEN.get(entry)))
+
+
+def _index_paid_invoice(db: Connection, entry: InvoicePaidRecord, body: bytes, *, is_restored: bool) -> None:
+    db.execute("UPDATE app_transaction SET is_paid = 1 WHERE hash = ? AND NOT is_sent", (entry.payment_hash,))
+    db.execute(
+        "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
+        " WHERE hash = ? AND paid IS NULL",
+        (body, entry.at_ms, is_restored, entry.payment_hash),
+    )
+    db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 1, ?)", (entry.at_ms, entry.payment_hash))
+
+
+def _index_cancelled_invoice(
+    db: Connection, entry: InvoiceCancelledRecord, body: bytes, *, is_restored: bool
+) -> None:
+    db.execute("INSERT OR IGNORE INTO cancelled_invoice VALUES (?, ?)", (entry.payment_hash, body))
+    db.execute(
+        "UPDATE own_invoice SET is_reported = ? WHERE hash = ? AND paid IS NULL",
+        (is_restored, entry.payment_hash),
+    )
