@@ -23,9 +23,10 @@ GRACE_BLOCKS = 144
 """How long after its expiry an HTLC of our payment may stay. Waiting loses nothing, and an exit costs fees."""
 
 EARLIER_BLOCKS = (0, REACH_BLOCKS, 2 * REACH_BLOCKS)
-"""How much earlier an incoming HTLC forces an exit, by the number of transactions that go before its claim.
+"""How much earlier an incoming HTLC forces an exit, by the number of transactions that can go before its claim.
 
-Members may have to reach each other again for each of them. Only dust can have more than two.
+Members may have to reach each other again for each of them. Only its own size counts, because a host can add larger
+HTLCs until the exit.
 """
 
 GIVE_UP_BLOCKS = 36
@@ -72,13 +73,11 @@ def overdue(state: State, tip: int) -> set[bytes]:
 
 
 def _forces_exit(state: State, part: Part, tip: int) -> bool:
-    spare_blocks, channel = part.expiry - EXIT_BLOCKS - tip, state.channel(part.channel)
-    if spare_blocks > EARLIER_BLOCKS[-1] or channel is None or is_small(part.msat):
+    before = transactions_before(part.msat // 1000) if state.rules >= ISOLATION_RULES else 0
+    if part.expiry - tip > EXIT_BLOCKS + EARLIER_BLOCKS[before] or is_small(part.msat):
         return False
-    sizes = {htlc.id: htlc.msat // 1000 for htlc in live_htlcs(channel) if not htlc.is_ours}
-    others_sats = list(sizes.values()) if state.rules >= ISOLATION_RULES else []
-    before = transactions_before(part.msat // 1000, others_sats)
-    return part.id in sizes and spare_blocks <= EARLIER_BLOCKS[before]
+    channel = state.channel(part.channel)
+    return channel is not None and any(not it.is_ours and it.id == part.id for it in live_htlcs(channel))
 
 
 def incoming_parts(state: State) -> list[Part]:

@@ -270,24 +270,17 @@ def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> 
     return [_joined(alike, joins_large) for alike in (successes, timeouts) if alike]
 
 
-def transactions_before(sats: int, others_sats: Sequence[int]) -> int:
-    """Count the second-level transactions for larger HTLCs that go before this one's, from version 4 of the rules."""
-    least_sats = _least_joining_sats(max(others_sats, default=0), joins_large=True)
-    if sats >= least_sats:
-        return 0
-    return 1 + transactions_before(sats, [other for other in others_sats if other < least_sats])
-
-
-def _least_joining_sats(largest_sats: int, joins_large: bool) -> int:
-    # Many small HTLCs would use up the fee that a large one can afford. They follow in the next transaction.
-    least_sats = -(-largest_sats // SIZE_RATIO)
-    # Without the cap, a payer could choose sizes that take more transactions than blocks are left.
-    return min(least_sats, LARGE_SATS) if joins_large else least_sats
+def transactions_before(sats: int) -> int:
+    """Return how many transactions for larger HTLCs can go before this one's, under version 4, unless it is dust."""
+    return (sats < LARGE_SATS) + (sats * SIZE_RATIO < LARGE_SATS)
 
 
 def _joined(duties: Sequence[Duty], joins_large: bool) -> Duty:
-    least_sats = _least_joining_sats(max(duty.secured_sats for duty in duties), joins_large)
-    chosen = [duty for duty in duties if duty.secured_sats >= least_sats][:MAX_HTLCS]
+    # Many small HTLCs would use up the fee that a large one can afford. They follow in the next transaction.
+    largest_sats = max(duty.secured_sats for duty in duties)
+    if joins_large:  # a payer could else choose sizes that take more transactions than blocks are left
+        largest_sats = min(largest_sats, SIZE_RATIO * LARGE_SATS)
+    chosen = [duty for duty in duties if duty.secured_sats * SIZE_RATIO >= largest_sats][:MAX_HTLCS]
     return replace(
         chosen[0],
         more=tuple(duty.source for duty in chosen[1:]),

@@ -22,7 +22,7 @@ SATS, PUSH_SATS, FIRST_SATS = 500_000, 200_000, 31_000
 MAX_FEES_SATS = 30_000
 """Six transactions at the rate that lnd's sweeps give the recent blocks, 25 sat/vB."""
 
-EXIT_BEFORE_BLOCKS = 36
+EXIT_BEFORE_BLOCKS = 48
 LISTENERS = ("home", "office")
 
 

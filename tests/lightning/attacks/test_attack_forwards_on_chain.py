@@ -50,9 +50,9 @@ def test_each_channel_exits_at_the_height_that_the_status_shows(world, stage):
     world.forward([htlc(True, 0, EXPIRY)])
     world.change_forwards(stage=stage)
     is_open, state = stage in (ForwardStage.WAITING, ForwardStage.ADDED), world.members[0].membership.state
-    heights = [EXPIRY + 2 if is_open else None, DEADLINE - EXIT_BLOCKS]
+    heights = [EXPIRY + 2 if is_open else None, DEADLINE - 48]
     assert [exit_height(state, channel) for channel in world.channels] == heights
-    for tip in (EXPIRY + 1, EXPIRY + 2, DEADLINE - EXIT_BLOCKS - 1, DEADLINE - EXIT_BLOCKS):
+    for tip in (EXPIRY + 1, EXPIRY + 2, DEADLINE - 48 - 1, DEADLINE - 48):
         world.mine_to(tip)
         pairs = zip(world.channels, heights, strict=True)
         assert world.overdue() == {channel.id for channel, height in pairs if height and tip >= height}

@@ -13,8 +13,9 @@ from lightning import claims
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTag
 from lightning.htlc_deadlines import GIVE_UP_BLOCKS, overdue
+from lightning.htlc_duties import transactions_before
 from lightning.log.events import LockOpened
-from lightning.log.state import Settle, Stage
+from lightning.log.state import ISOLATION_RULES, Settle, Stage
 from lightning.log.steps import Entry, FactKind, Offered, Take
 from lightning.terms import Balances
 from lightning.values import MAX_HTLCS
@@ -166,6 +167,19 @@ def test_expired_and_small_htlcs_wait_and_no_leader_gets_them_signed_first(world
     assert tag_of(world, claim, fee_coins=()) == ClaimTag.INPUTS
     taken = [[spend.witness[2][0] - 1 for spend in world.claim()[0].inputs[:-1]] for _ in range(3)]
     assert [sorted(ids) for ids in taken] == [[2, 3], [1], [0]]
+
+
+@pytest.mark.parametrize("sats", [3_000, 12_499, 12_500, 99_999, 100_000])
+def test_larger_htlcs_go_first_in_as_many_transactions_as_the_exit_allows_for(world, sats):
+    world.fields["rules"] = ISOLATION_RULES
+    world.give(50_000)
+    sizes = [800_000] + [99_999] * (sats < 99_999)
+    others = [htlc(False, 1 + n, FAR, size) for n, size in enumerate(sizes)]
+    htlcs = [htlc(False, 0, world.chain.height + 60, sats), *others]
+    world.open(*htlcs, balances=balances_with(*htlcs, ours_sats=20_000))
+    world.close_by(is_ours=True)
+    *before, own = (world.claim()[0] for _ in range(transactions_before(sats) + 1))
+    assert [tx for tx in (*before, own) if preimage(0) in tx.to_bytes()] == [own]
 
 
 def test_a_claim_with_a_deadline_takes_the_last_coin_from_one_that_can_wait(world):

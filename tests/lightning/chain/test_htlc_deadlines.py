@@ -11,7 +11,6 @@ from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.signer.node.chain import CATCH_UP_MS, UNREQUESTED_SPEND
 from lightning.claim_fees import PATIENCE_BLOCKS
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
-from lightning.log.receiving import EXIT_BLOCKS
 from taproot import OutPoint
 
 pytestmark = pytest.mark.slow
@@ -44,15 +43,12 @@ def hold_payment(cluster):
     return order, htlc
 
 
-@pytest.mark.parametrize(
-    ("sizes", "blocks"), [((24_000, 3_000), 36), ((24_001, 3_000), 48), ((200_000, 24_001, 3_000), 60)]
-)
-def test_members_exit_earlier_for_each_transaction_that_goes_before_a_claim(sizes, blocks):
+@pytest.mark.parametrize(("sats", "blocks"), [(100_000, 36), (99_999, 48), (12_500, 48), (12_499, 60)])
+def test_members_exit_earlier_for_each_transaction_that_can_go_before_a_claim(sats, blocks):
     cluster = Cluster().accept()
-    invoice, expiry = cluster.invoice(1_000 * sum(sizes)), cluster.blocks.tip + 147
+    invoice, expiry = cluster.invoice(1_000 * sats), cluster.blocks.tip + 147
     cluster.tamper = lambda member, order, reply: None if isinstance(order, AskPreimage) else reply
-    for sats in sizes:
-        cluster.peer.pay(invoice.invoice, expiry, 1_000 * sats)
+    cluster.peer.pay(invoice.invoice, expiry, 1_000 * sats)
     cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
     assert exit_height(cluster.hosted().parts.records.state, cluster.channel) == expiry - blocks
 
@@ -68,13 +64,11 @@ def test_a_second_coordinator_gets_an_accepted_htlc_claimed_when_the_host_is_gon
     cluster.tamper = None
     claimings = [cluster.member(name).claiming for name in cluster.node_names]
     assert cluster.run(lambda: all(each.preimages_for_log() for each in claimings), ms=30_000)
-    cluster.mine(expiry - EXIT_BLOCKS - 1 - cluster.blocks.tip)
+    cluster.mine(expiry - 48 - 1 - cluster.blocks.tip)
     cluster.run(ms=2_000)
     assert opened(cluster) == []
     mine_all(cluster, 4)
-    assert (
-        cluster.blocks.trace(claimings[0].chain_work().watches[0]).closing.height <= expiry - EXIT_BLOCKS + 1
-    )
+    assert cluster.blocks.trace(claimings[0].chain_work().watches[0]).closing.height <= expiry - 48 + 1
     cluster.mine(view(cluster).sweep_height - cluster.blocks.tip)
     mine_all(cluster, 2)
     assert view(cluster).waiting_sats == 0

@@ -24,6 +24,9 @@ HTLC_WINDOW, QUIET_WINDOW, MAX_DEPTH = 12, 720, 5
 EXIT_BLOCKS, GRACE_BLOCKS, FORWARD_GRACE_BLOCKS = 36, 144, 2
 """When members should exit: before the expiry of the peer's HTLC, and after that of our payment or forward."""
 
+EARLY_EXITS = {100_000: 48, 12_500: 60}
+"""The blocks before its expiry at which an incoming HTLC below each amount forces the exit."""
+
 
 class Run:
     """`faulty` has the honest members that have lost records and cannot yet exit again.
@@ -222,11 +225,12 @@ class Run:
         closing, htlcs = thief.closing, thief.link.htlcs()
         if closing is None:
             heights = [htlc.expiry + (GRACE_BLOCKS if htlc.is_ours else -EXIT_BLOCKS) for htlc in htlcs]
-            incoming = [htlc for htlc in htlcs if not htlc.is_ours]
-            behind = [
-                it for it in incoming if any(other.msat > 8_000 * (it.msat // 1_000) for other in incoming)
+            heights += [
+                it.expiry - blocks
+                for it in htlcs
+                for sats, blocks in EARLY_EXITS.items()
+                if not it.is_ours and it.msat < 1_000 * sats
             ]
-            heights += [it.expiry - EXIT_BLOCKS - waits * HTLC_WINDOW for it in behind for waits in (1, 2)]
             heights += [
                 it.expiry + FORWARD_GRACE_BLOCKS for it in self.forwards if it.channel == thief.link.id
             ]

@@ -109,8 +109,8 @@ def test_a_payment_whose_preimage_is_withheld_keeps_its_deadline_in_a_channel_wi
     cluster, _ = closed_with_an_accepted_htlc(50_000_000)
     state, rule = cluster.member("node0").membership.state, Mock(wraps=channel_figures.overdue)
     monkeypatch.setattr(channel_figures, "overdue", rule)
-    assert channel_figures.exit_height(state, state.channels[0]) == state.accepted[0].parts[0].expiry - 36
-    assert rule.call_count <= 2, "a node computes this for every channel in its main loop"
+    assert channel_figures.exit_height(state, state.channels[0]) == state.accepted[0].parts[0].expiry - 48
+    assert rule.call_count <= 3, "a node computes this for every channel in its main loop"
 
     [deadline] = health(cluster).deadlines
     cluster.mine(deadline.blocks - 12)
