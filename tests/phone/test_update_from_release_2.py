@@ -33,9 +33,9 @@ def test_a_phone_updates_and_keeps_its_share(browser, host, tmp_path, first):
         held.pays(21, chain)
 
         steps = [lambda: takes_todays_page(held, host), lambda: held.devices.upgrade("home")]
-        for thousands, step in enumerate(steps if first == "phone" else reversed(steps), 22):
+        for step in steps if first == "phone" else reversed(steps):
             step()
-            held.pays(thousands, chain)
+        held.pays(22, chain)  # not before, since today's release refuses to work with release 2
 
         host.is_off = True  # the update must have stored every file
         held.phone.go(host.url)
