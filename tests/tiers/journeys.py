@@ -39,6 +39,8 @@ CI = (
     "simulator/*_is_found",
     "simulator/*_are_found",
     "test_bad_days.py::test_a_run_loses_money_without_a_rule",
+    "test_hostile_forwards.py::test_a_run_",
+    "test_hostile_forwards.py::test_a_small_forward_is_claimed",
     "test_tags_",
     # btcd, lnd, the browser, the wheel, a crash and a loss.
     "test_a_day.py::",
