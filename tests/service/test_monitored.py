@@ -216,6 +216,8 @@ def test_the_logs_tell_the_story_in_json(watched: Watched) -> None:
 
 def test_no_secret_reaches_a_log_or_a_metric(watched: Watched) -> None:
     cluster, names = watched.cluster, ("home", "phone", COORDINATOR, CLIENT)
+    watched.expect("up", 1, 1, 1)
+    watched.expect("count(assent_balance_sats) > bool 0", 1)
     metrics = json.dumps(watched.prometheus.get("series", **{"match[]": '{__name__=~"assent_.*"}'}))
     logs = json.dumps([watched.log(name) for name in names])
     hidden = [PASSPHRASE, WEBHOOK_SECRET.rstrip("="), *watched.tokens, FRIEND, STRANGER]

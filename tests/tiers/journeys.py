@@ -50,6 +50,8 @@ CI = (
     "test_demo.py::",
     "test_crashes.py::test_signing_goes_on_after_a_kill",
     "test_losses.py::*[any-two-disk home]",
+    # A real Prometheus. The search for secrets needs the logs of the whole story.
+    "test_monitored.py::",
     # What releases stored and offered. `stored_devices` adds the oldest and the newest devices.
     "test_stored_clusters.py::",
     "test_stored_channels.py::",
