@@ -97,6 +97,7 @@ def test_the_missing_coin_is_exact(purse):
 
 def test_off_declines_offers_but_listens_while_a_channel_needs_that(purse):
     cluster = purse.cluster
+    purse("channel", "accept", "shop.example")
     assert "still listens" in purse.printed("channel", "accept", "--off")
     cluster.peer.open(500_000)
     cluster.run(ms=1_000)
@@ -105,6 +106,14 @@ def test_off_declines_offers_but_listens_while_a_channel_needs_that(purse):
     assert purse("channel", "accept", "--off")["listens"] == cluster.bound == ""
 
 
+@pytest.fixture
+def calling(purse):
+    """The host knows its peer's address, and accepts no channels."""
+    purse("channel", "address", purse.cluster.channel_id.hex(), "127.0.0.1:9735")
+    purse("channel", "accept", "--off")
+
+
+@pytest.mark.usefixtures("calling")
 def test_a_peer_that_is_called_must_answer(purse):
     cluster = purse.cluster
     words = "channel", "accept", "--call", f"{cluster.peer.node_id.hex()}@127.0.0.1"
@@ -117,6 +126,7 @@ def test_a_peer_that_is_called_must_answer(purse):
     assert done["is_accepting"] and "--connect" not in done["command"] and not cluster.bound
 
 
+@pytest.mark.usefixtures("calling")
 def test_a_called_peer_that_has_moved_names_the_address_that_was_tried(purse, monkeypatch):
     monkeypatch.setattr(purse.cluster, "is_peer_up", False)
     purse.cluster.cut()
