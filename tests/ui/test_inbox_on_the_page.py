@@ -62,7 +62,11 @@ def test_one_of_two_treasurers_approves_and_only_the_other_is_named(company, ope
     anna.reads("1 of 2 treasurers; ben must approve")
     assert "vault" not in rows_of(anna, ".requests li")[0]
     look(anna, "one-of-two-row")
-    confirms(opens("ben", "Review"), "ben")
+    ben = opens("ben", "Review")
+    confirms(ben, "ben")
+    ben.press("Overview")  # while his answer still waits for the stopped node
+    ben.idle()
+    ben.at("home")
     eventually(lambda: company.btcd("getrawmempool"))
     company("vault", "run", "--background", unlocks=True)
 

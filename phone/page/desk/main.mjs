@@ -109,7 +109,8 @@ class DeskApp extends App {
     await this.known();
     document.querySelector("#role").textContent = t(`desk.role.${this.state.role}`);
     this.listen();
-    new MutationObserver(() => { layOut(); if (!this.#hasEnded) drawNavigation(this); }).observe(document.body, { attributeFilter: ["data-view"] });
+    new MutationObserver(layOut).observe(document.body, { attributeFilter: ["data-view"] });
+    new MutationObserver(() => this.#hasEnded || drawNavigation(this)).observe(document.body, { subtree: true, attributeFilter: ["data-view", "aria-busy"] });
     await this.look();
     if (this.condition.line !== "locked") await this.home();
     this.#follow();

@@ -60,6 +60,13 @@ function entries(app) {
   ].filter(Boolean);
 }
 
+// A running action ends by showing its result, which would replace a view that was opened meanwhile. That result must
+// be seen, or a payment might be sent twice. So the navigation waits for it, except for Freeze and Lock.
+function waitForAction(nav) {
+  const isBusy = document.querySelector("main").hasAttribute("aria-busy");
+  for (const one of nav.querySelectorAll("select, [data-to]:not([data-to=safety])")) one.disabled = isBusy;
+}
+
 let drawn;
 
 // The buttons are replaced only if others are needed, because that would lose a click or the keyboard focus.
@@ -67,6 +74,7 @@ export function drawNavigation(app) {
   const { line, wallets, waiting } = app.condition, nav = document.querySelector("nav"), wanted = JSON.stringify([line === "locked", wallets, hasChannels()]);
   if (wanted !== drawn) nav.replaceChildren(...(line === "locked" ? [] : entries(app)));
   drawn = wanted;
+  waitForAction(nav);
   nav.ariaLabel = t("desk.nav");
   for (const one of nav.querySelectorAll("[data-to]")) one.ariaCurrent = one.dataset.to === document.body.dataset.view ? "page" : null;
   for (const count of nav.querySelectorAll(".count")) {

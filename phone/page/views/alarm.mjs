@@ -8,8 +8,9 @@ import { feeRows, payees } from "./spend.mjs";
 
 export const alarmBanner = (app, one) => banner("bad", t(`alarm.${one.by}.title`), t("alarm.banner", { amount: hideable(one.sent_sats) }), () => app.go("alarm", { id: one.id }));
 
-export async function alarm(app, { id }) {
+export async function alarm(app, { id }, isOld) {
   const one = (await app.phone.act("alarms")).alarms.find((known) => known.id === id);
+  if (isOld()) return undefined;
   if (!one) return app.home();
   const dismiss = async () => {
     await app.phone.act("dismiss-alarm", { id });

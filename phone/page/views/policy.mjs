@@ -74,8 +74,9 @@ export async function policy(app, { wallet }) {
 }
 
 // The text editor. With `text`, such as an upgrade, that is reviewed at once.
-export async function change(app, { wallet, text, typed }) {
+export async function change(app, { wallet, text, typed }, isOld) {
   const { policies } = await app.ask({ do: "policy" });
+  if (isOld()) return undefined;
   const now = policies.find((one) => one.wallet === wallet) ?? policies.find((one) => one.wallet === null);
   const place = { base: now?.base ?? "", wallet: now?.wallet ?? "" };
   if (text) return app.go("review-rules", { text, ...place, steps: 1 }, { replace: true });

@@ -22,13 +22,14 @@ const unreachable = (app, wallet, error) => ({
 });
 
 // `taken` is the reply to `new-address`, and `link` that to `payment-link` with its `label`.
-export async function receive(app, { wallet, taken, link }) {
+export async function receive(app, { wallet, taken, link }, isOld) {
   if (!taken) {
     try {
       taken = await app.phone.act("new-address", { wallet });
     } catch (error) {
       return unreachable(app, wallet, error);
     }
+    if (isOld()) return undefined;
     history.replaceState({ name: "receive", args: { wallet, taken } }, ""); // going back here takes no other
   }
   const found = await app.ask({ do: "receive", wallet, index: taken.index }), text = link?.uri ?? found.address;
