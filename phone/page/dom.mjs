@@ -83,12 +83,18 @@ export const command = (text, explanation) =>
   el("details", { class: "command" }, el("summary", {}, t("app.on-computer")), el("div", { class: "stack" }, explanation && el("p", {}, explanation), el("code", {}, text)));
 
 // A button with an async action. It prevents double presses, and shows any error at its field or above the buttons.
-// `kind` has any of: no, quiet, link, wrong (red), small, key (needs the passkey or passphrase).
+// `kind` has any of: no, quiet, link, wrong (red), small, key (needs the passkey or passphrase),
+// background (its action leads to no other view, so the user may leave meanwhile).
 export function button(label, act, kind = "") {
   const made = el("button", { type: "button", class: kind }, kind.split(" ").includes("key") && icon("key"), label);
   made.addEventListener("click", () => pressed(made, act));
   return made;
 }
+
+const running = new Set();
+
+// Return true while an action runs whose result may replace the view.
+export const isActing = () => [...running].some((one) => !one.classList.contains("background"));
 
 async function pressed(made, act) {
   const place = made.closest("main, dialog");
@@ -97,6 +103,8 @@ async function pressed(made, act) {
   for (const one of all) one.disabled = true;
   made.classList.add("busy");
   place.setAttribute("aria-busy", "true");
+  running.add(made);
+  dispatchEvent(new Event("acting"));
   try {
     await act();
   } catch (error) {
@@ -105,6 +113,7 @@ async function pressed(made, act) {
     for (const one of all) one.disabled = false;
     made.classList.remove("busy");
     place.removeAttribute("aria-busy");
+    running.delete(made);
     dispatchEvent(new Event("acted"));
   }
 }

@@ -172,6 +172,7 @@ def test_a_payment_needs_each_passphrase_and_the_number(company, pages):
     anna.press("Review")
     anna.at("approval")
     confirms(anna, "anna")
+    anna.at("payment")
     home.reads("Approved by anna")
     assert company.btcd("getrawmempool") == []
     company("ben", "approve", payment["request_id"], "--yes", unlocks=True)

@@ -18,6 +18,11 @@ pytestmark = [
 REPLIES = {
     "state": {"role": "node", "name": "home", "first_device": "home", "may": {"send": True, "receive": True}},
     "condition": {"line": "up", "devices": [], "faults": [], "wallets": ["daily", "savings"], "waiting": 0},
+    "payees": {"payees": []},
+    "draft": {},
+    "holdings": {"payments": []},
+    "read-payee": {},
+    "history": {"count": 0, "entries": []},
 }
 
 CHOOSE_IN_OTHER_TAB = """new Promise((done) => {
@@ -30,6 +35,16 @@ CHOOSE_IN_OTHER_TAB = """new Promise((done) => {
     choice.dispatchEvent(new tab.Event("change", { bubbles: true }));
     done(true);
   }, 50);
+})"""
+
+USABLE = (
+    "[...document.querySelectorAll('#back:enabled, nav :enabled:not(option)')].map((one) => one.textContent)"
+)
+
+# Delay the requests for one act until the test calls `release`.
+HOLD = """((act) => {
+  const send = fetch, held = new Promise((resolve) => { window.release = resolve; });
+  window.fetch = async (path, how) => (JSON.parse(how.body).act === act && (await held), send(path, how));
 })"""
 
 # Press a button whose action runs until the test calls `window.action.resolve` or `reject`.
@@ -87,12 +102,45 @@ def test_a_choice_in_another_tab_does_not_change_the_wallet_that_pays(page, aske
 
 @pytest.mark.parametrize("end", ["resolve()", "reject(new Error())"], ids=["done", "failed"])
 def test_the_navigation_waits_for_an_action_except_to_freeze(page, end):
-    usable = "[...document.querySelectorAll('nav :is(button, select):enabled')].map((one) => one.textContent)"
-    before = page.run(usable)
+    before = page.run(USABLE)
     page.run(BEGIN_ACTION)
-    assert page.run(usable) == ["Freeze"] != before
+    assert page.run(USABLE) == ["Freeze"] != before
     page.run(f"action.{end}")
-    assert page.run(usable) == before
+    assert page.run(USABLE) == before
+
+
+def test_the_navigation_waits_for_the_last_of_two_actions(page):
+    page.run(BEGIN_ACTION)
+    page.run(BEGIN_ACTION)
+    page.run("action.resolve()")
+    assert page.run(USABLE) == ["Freeze"]
+
+
+def test_an_export_does_not_hold_up_the_navigation(page):
+    before = page.run(USABLE)
+    page.press("History")
+    page.run(f"{HOLD}('export-books')")
+    page.press("Export")
+    assert page.run("document.querySelector('main').ariaBusy") and page.run(USABLE) == before
+
+
+@pytest.mark.parametrize(("goes_back", "view"), [(False, "safety"), (True, "review")])
+def test_a_late_result_does_not_replace_the_freeze_view(page, goes_back, view):
+    page.press("Send")
+    page.type("To", "Hosting")
+    page.type("Amount", "1000")
+    page.run(f"{HOLD}('draft')")
+    page.press("Continue")
+    page.press("Freeze")
+    page.at("safety")
+    if goes_back:
+        page.run("history.back()")
+        page.at("send")
+    page.run("release()")
+    page.idle()
+    assert page.run("document.body.dataset.view") == view
+    page.press("Overview")
+    page.at("home")
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,6 @@ export async function history(app) {
       count, list,
       el("small", {}, t("desk.history.export.hint")),
     ],
-    acts: [button(t("desk.history.export"), () => exportFile(app), "no")],
+    acts: [button(t("desk.history.export"), () => exportFile(app), "no background")],
   };
 }

@@ -1,6 +1,6 @@
 // The dashboard's entry point: the session, the side navigation, and the passphrase in place of the passkey.
 import { App } from "../app.mjs";
-import { button, command, el, show } from "../dom.mjs";
+import { button, command, el, isActing, show } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
@@ -11,7 +11,7 @@ import { members } from "./devices.mjs";
 import { entry } from "./entries.mjs";
 import { history } from "./history.mjs";
 import { Link } from "./link.mjs";
-import { drawNavigation } from "./navigation.mjs";
+import { drawNavigation, waitForAction } from "./navigation.mjs";
 import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
@@ -41,6 +41,8 @@ class DeskApp extends App {
   // The result of the act `condition`.
   condition = { devices: [], faults: [], wallets: [], waiting: 0, checked_ms: null };
   #hasEnded = false;
+  // Freeze was opened during an action, whose result must not replace it.
+  #staysAtFreeze = false;
 
   get firstDevice() {
     return firstDevice();
@@ -50,6 +52,19 @@ class DeskApp extends App {
   get wallet() {
     const { wallets } = this.condition;
     return wallets.includes(sessionStorage.wallet) ? sessionStorage.wallet : (wallets[0] ?? "");
+  }
+
+  async go(name, args, how) {
+    if (this.#staysAtFreeze && name !== "locked") return;
+    this.#staysAtFreeze = name === "safety" && isActing();
+    await super.go(name, args, how);
+  }
+
+  listen() {
+    super.listen();
+    for (const event of ["acting", "acted"]) addEventListener(event, waitForAction);
+    addEventListener("acted", () => { this.#staysAtFreeze &&= isActing(); });
+    addEventListener("popstate", () => { this.#staysAtFreeze = false; });
   }
 
   openPayment = (wallet, payment) => this.go("payment", { wallet, id: payment });
@@ -109,8 +124,7 @@ class DeskApp extends App {
     await this.known();
     document.querySelector("#role").textContent = t(`desk.role.${this.state.role}`);
     this.listen();
-    new MutationObserver(layOut).observe(document.body, { attributeFilter: ["data-view"] });
-    new MutationObserver(() => this.#hasEnded || drawNavigation(this)).observe(document.body, { subtree: true, attributeFilter: ["data-view", "aria-busy"] });
+    new MutationObserver(() => { layOut(); if (!this.#hasEnded) drawNavigation(this); }).observe(document.body, { attributeFilter: ["data-view"] });
     await this.look();
     if (this.condition.line !== "locked") await this.home();
     this.#follow();

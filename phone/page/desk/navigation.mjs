@@ -1,5 +1,5 @@
 // The side navigation, with only what this device can do.
-import { choice, el } from "../dom.mjs";
+import { choice, el, isActing } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
 import { hasChannels } from "../views/channels.mjs";
@@ -62,9 +62,8 @@ function entries(app) {
 
 // A running action ends by showing its result, which would replace a view that was opened meanwhile. That result must
 // be seen, or a payment might be sent twice. So the navigation waits for it, except for Freeze and Lock.
-function waitForAction(nav) {
-  const isBusy = document.querySelector("main").hasAttribute("aria-busy");
-  for (const one of nav.querySelectorAll("select, [data-to]:not([data-to=safety])")) one.disabled = isBusy;
+export function waitForAction() {
+  for (const one of document.querySelectorAll("#back, nav select, nav [data-to]:not([data-to=safety])")) one.disabled = isActing();
 }
 
 let drawn;
@@ -74,7 +73,7 @@ export function drawNavigation(app) {
   const { line, wallets, waiting } = app.condition, nav = document.querySelector("nav"), wanted = JSON.stringify([line === "locked", wallets, hasChannels()]);
   if (wanted !== drawn) nav.replaceChildren(...(line === "locked" ? [] : entries(app)));
   drawn = wanted;
-  waitForAction(nav);
+  waitForAction();
   nav.ariaLabel = t("desk.nav");
   for (const one of nav.querySelectorAll("[data-to]")) one.ariaCurrent = one.dataset.to === document.body.dataset.view ? "page" : null;
   for (const count of nav.querySelectorAll(".count")) {
