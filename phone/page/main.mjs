@@ -31,10 +31,16 @@ class PhoneApp extends App {
     await this.start();
   }
 
-  // Start a new worker, at launch and after a lock.
-  async begun() {
+  // Start a new worker, at launch and after a lock. In WebKit the interpreter sometimes crashes while it loads.
+  // It has no secret and no connection by then, so it is safe to start another.
+  async begun(tries = 3) {
     this.phone.begin();
-    await this.known();
+    try {
+      await this.known();
+    } catch (error) {
+      if (error.code !== "start-crashed" || tries === 1) throw error;
+      await this.begun(tries - 1);
+    }
   }
 
   async start() {

@@ -84,7 +84,8 @@ onmessage = async ({ data: { serial, act, secret, passkey, ...args } }) => {
     if (failed.error === undefined) postMessage({ serial, reply: act === "state" ? await state(reply) : reply });
     else postMessage({ ...failed, serial });
   } catch (error) {
-    postMessage({ serial, ...(phone ? { error: "", code: "worker-stopped" } : { error: String(error.message), code: error.cause }) });
+    const code = error instanceof WebAssembly.RuntimeError ? "start-crashed" : error.cause;
+    postMessage({ serial, ...(phone ? { error: "", code: "worker-stopped" } : { error: String(error.message), code }) });
     if (phone) stop(error);
   }
 };

@@ -1,6 +1,7 @@
 // Errors by their code, or by code and problem. {limit} is an amount, and {first} the first device's name.
 export default {
   "error.unknown": "That did not work.",
+  "error.start-crashed": "The app crashed while it was starting. Close it and open it again, or update your browser.",
   "error.worker-stopped": "The app has stopped. Close it and open it again.",
   "error.other-window": "Assent is open in another window. Close that one first.",
   "error.phone-locked": "The app is locked. Unlock it and try again.",
