@@ -40,23 +40,23 @@ class Hello(Extensible, frozen=True):
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
-REVISION = (9).to_bytes(32, "big")
-"""The session id in a Hello's header. Proofs of revocations need revision 9."""
+REVISION = (10).to_bytes(32, "big")
+"""The session id in a Hello's header. Release 15 greets with revision 10."""
 
-OLDEST_REVISION = 8
-"""The revision of release 12. A machine that greets with a lower one is refused."""
+OLDEST_REVISION = 9
+"""The revision of release 14. A machine that greets with a lower one is refused."""
 
-UPGRADE_ADVICE = "upgrade Assent there and restart it; a cluster with an open channel must go through 0.13"
+UPGRADE_ADVICE = "upgrade Assent there and restart it; a cluster that keeps running must go by way of 0.14"
 
 
 def is_too_old(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id runs a release before 12."""
+    """Return True if the sender of a Hello with this session id runs a release before 14."""
     return int.from_bytes(session_id, "big") < OLDEST_REVISION
 
 
 def too_old_text(name: str) -> str:
-    """Return the sentence that names a machine of a release before 12, with the way to upgrade it."""
-    return f"{name} runs a release older than 0.12 and is refused: {UPGRADE_ADVICE}"
+    """Return the sentence that names a machine of a release before 14, with the way to upgrade it."""
+    return f"{name} runs a release older than 0.14 and is refused: {UPGRADE_ADVICE}"
 
 
 def reads_release_14(session_id: bytes) -> bool:
