@@ -52,12 +52,19 @@ COMMON_OPTIONS: Options = {
     zmq.SocketOption.SNDHWM: 64,
     zmq.SocketOption.RCVHWM: 64,
     zmq.SocketOption.LINGER: 0,
-    zmq.SocketOption.HANDSHAKE_IVL: 3_000,
-    zmq.SocketOption.HEARTBEAT_IVL: 2_000,
-    zmq.SocketOption.HEARTBEAT_TIMEOUT: 5_000,
-    zmq.SocketOption.HEARTBEAT_TTL: 8_000,
+    zmq.SocketOption.HANDSHAKE_IVL: 15_000,
+    zmq.SocketOption.TCP_KEEPALIVE: 1,
+    zmq.SocketOption.TCP_KEEPALIVE_IDLE: 10,
+    zmq.SocketOption.TCP_KEEPALIVE_INTVL: 5,
+    zmq.SocketOption.TCP_KEEPALIVE_CNT: 4,
+    zmq.SocketOption.TCP_MAXRT: 30_000,
 }
-"""Options for both sides: bounded frames and queues, no lingering, and heartbeats to detect a dead peer."""
+"""Options for both sides: bounded frames and queues, no lingering, and TCP's own detection of a dead peer.
+
+ZeroMQ's heartbeats must stay off. With a full receive queue they abort the process (libzmq issue 4364), and they
+cut off a message that takes long to arrive. libzmq accepts the TCP options everywhere, and skips those that a
+system lacks.
+"""
 
 ROUTER_OPTIONS: Options = {
     **COMMON_OPTIONS,
@@ -76,7 +83,7 @@ DEALER_OPTIONS: Options = {
     zmq.SocketOption.IMMEDIATE: 1,
     zmq.SocketOption.RECONNECT_IVL: 200,
     zmq.SocketOption.RECONNECT_IVL_MAX: 5_000,
-    zmq.SocketOption.CONNECT_TIMEOUT: 3_000,
+    zmq.SocketOption.CONNECT_TIMEOUT: 5_000,
 }
 """Options for nodes and clients: queue messages only while connected, and reconnect with backoff and jitter."""
 

@@ -640,10 +640,12 @@ def test_every_option_is_in_force(net: Net) -> None:
         "SNDHWM": 64,
         "RCVHWM": 64,
         "LINGER": 0,
-        "HANDSHAKE_IVL": 3000,
-        "HEARTBEAT_IVL": 2000,
-        "HEARTBEAT_TIMEOUT": 5000,
-        "HEARTBEAT_TTL": 8000,
+        "HANDSHAKE_IVL": 15_000,
+        "TCP_KEEPALIVE": 1,
+        "TCP_KEEPALIVE_IDLE": 10,
+        "TCP_KEEPALIVE_INTVL": 5,
+        "TCP_KEEPALIVE_CNT": 4,
+        "TCP_MAXRT": 30_000,
     }
     router = {
         "CURVE_SERVER": 1,
@@ -652,7 +654,7 @@ def test_every_option_is_in_force(net: Net) -> None:
         "ROUTER_MANDATORY": 1,
         "ROUTER_HANDOVER": 0,
     }
-    dealing = {"IMMEDIATE": 1, "RECONNECT_IVL": 200, "RECONNECT_IVL_MAX": 5000, "CONNECT_TIMEOUT": 3000}
+    dealing = {"IMMEDIATE": 1, "RECONNECT_IVL": 200, "RECONNECT_IVL_MAX": 5000, "CONNECT_TIMEOUT": 5000}
     assert {o.name: v for o, v in ROUTER_OPTIONS.items()} == {
         **wanted,
         **router,
