@@ -149,7 +149,7 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
 def _node_line(node: NodeReport) -> str:
     parts, off_ms = [node.reach], node.clock_off_ms
     if node.reach == "version-mismatch":
-        parts.append(f"if it runs an older release (before 0.12), {UPGRADE_ADVICE}")
+        parts.append(f"if it runs an older release (before 0.14), {UPGRADE_ADVICE}")
     if off_ms:
         # A coordinator that withholds newer heartbeats would look the same as a slow clock.
         parts.append(
@@ -246,7 +246,7 @@ def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
         for complaint in facts.complaints
     ]
     rows += [
-        f"  if {complaint.about} still runs an older release (before 0.12), it is refused: {UPGRADE_ADVICE}"
+        f"  if {complaint.about} still runs an older release (before 0.14), it is refused: {UPGRADE_ADVICE}"
         for complaint in facts.complaints
         if complaint.code == "version-mismatch"
     ]

@@ -24,7 +24,7 @@ class UnstoredIntake:
     """Serves one wallet on one event loop."""
 
     def __init__(self, desk: OfferDesk, keys: ConnectionKeys, wallet: Wallet) -> None:
-        ask = partial(desk.ask, action="sign the invoices of public routes", timeout_s=_ANSWER_S)
+        ask = partial(desk.ask, timeout_s=_ANSWER_S)
         self._sign = partial(sign_unstored, ask, keys, wallet)
         self._waiting: dict[asyncio.Future[Invoice], UnstoredWish] = {}
         self._task: asyncio.Task[None] | None = None

@@ -61,7 +61,7 @@ def _propose(node: Node, request: ProposePayee, now: Now, entropy: bytes) -> Res
     handler, wallet_id, made = node.policies.payee_gate.opened(), wallet_named(node, request.wallet), []
     if not handler.sync.links:
         raise PeerError(
-            "no coordinator of Assent 0.14 or later has greeted this node; start or upgrade one, "
+            "no coordinator has greeted this node; start one, "
             "or add the payee only to this node with `assent policy allow ADDRESS --here`",
             code="coordinator-too-old",
         )

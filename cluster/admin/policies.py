@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -109,24 +108,9 @@ def wallet_named(node: Node, name: str) -> bytes:
 def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
     """Compare proposed policy text with a wallet's active policy. Raise StateError if this node cannot use the text."""
     try:
-        weighing = node.policies.profiles.weigh(texts, wallet_id)
+        return node.policies.profiles.weigh(texts, wallet_id)
     except ValueError as error:
         raise StateError(str(error), code="invalid-policy") from None
-    older = node.beats.older_voters() if weighing.loosens else ()
-    if older and (what := _new_in_release_14(node, texts)):
-        raise StateError(
-            f"a device before Assent 0.14 can neither read nor cancel a change that {what}; "
-            f"upgrade {', '.join(older)} first",
-            code="policy-change-locked",
-        )
-    return weighing
-
-
-def _new_in_release_14(node: Node, texts: Texts) -> str:
-    if any(rule.forward or rule.loop_out for rule in node.policies.profiles.read(texts).channel_rules):
-        return "has `channels.forward` or `channels.loop_out`"
-    has_offer = re.search(r"(?im)^[^#\n]*\b(lno1|offer:)\w{50}", f"{texts.text}\n{texts.base}")
-    return "names an offer" if has_offer else ""
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:

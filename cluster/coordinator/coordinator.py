@@ -113,7 +113,7 @@ class Coordinator:
         self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.running_freezes = FreezeKeeper(roster, self.members)
-        self.heads = HeadForwarder(roster, self.presence)
+        self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox)
@@ -324,9 +324,9 @@ class Coordinator:
             and has_tail(opened.body)
             and not self.presence.all_read_tails()
         ):
-            # If it were relayed, an honest peer of release 13 would refuse it and seem to be the one that stalls.
+            # If it were relayed, an air-gapped signer before release 14 would refuse it and seem to stall.
             raise BadMessage(
-                "letter-version", "the message has a tail, which a peer of release 13 would refuse"
+                "letter-version", "the message has a tail, which a peer of an unknown release may refuse"
             )
         was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.hello import RESTART_EVERY_MS, reads_release_14, reads_revocations
+from cluster.protocol.messages.hello import RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
-from cluster.protocol.messages.tails import TAIL_REVISION
 from cluster.protocol.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -93,33 +92,23 @@ class Presence:
     def all_read_tails(self) -> bool:
         """Return True if every peer is known to read tails. One that has not greeted, as by files, may not."""
         peers = (peer for peer in self._roster.reachable if peer not in self._roster.coordinators)
-        revisions = (self._revisions.get(peer.identity, b"") for peer in peers)
-        return all(int.from_bytes(revision, "big") >= TAIL_REVISION for revision in revisions)
+        return all(self.has_greeted(peer.identity) for peer in peers)
 
     def revision(self, who: bytes) -> int:
         """Return the revision of the peer's latest `Hello`, or 0 if there was none."""
         return int.from_bytes(self._revisions.get(who, b""), "big")
-
-    def older_voters(self) -> bytes:
-        """Return the first four bytes of each node's and approver's key that last greeted as release 13 or earlier."""
-        voters = (entry.identity for entry in (*self._roster.nodes, *self._roster.people))
-        return b"".join(who[:4] for who in voters if 0 < self.revision(who) < TAIL_REVISION)[:240]
 
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
         return who in self._revisions and who not in self._members.unable
 
     def reads_payees(self, who: bytes) -> bool:
-        """Return True if the peer has greeted since it started, as a release that reads proposed payees."""
-        return self.hello(who) is not None and reads_release_14(self._revisions.get(who, b""))
+        """Return True if the peer has greeted since it started. An air-gapped signer never does."""
+        return self.hello(who) is not None and self.has_greeted(who)
 
     def boot_id(self, who: bytes) -> bytes:
         """Return the id of the present run of a peer that has been heard."""
         return self._seen[who].boot_id
-
-    def reads_revocations(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it takes proofs of revocations."""
-        return reads_revocations(self._revisions.get(who, b""))
 
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
@@ -26,7 +25,6 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
 )
 from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
-from cluster.protocol.messages.tails import OLDER_VOTERS
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.request_store import HasQuota
 from cluster.protocol.roster.roster import Roster
@@ -116,8 +114,7 @@ _NEXT_BEAT_MS = 4_500
 class HeadForwarder:
     """Shares the nodes' heartbeats with each other, so that they can detect a node restored from an old backup."""
 
-    def __init__(self, roster: Roster, presence: Presence) -> None:
-        self._presence = presence
+    def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
         self._given: dict[bytes, set[bytes]] = {}
@@ -158,10 +155,7 @@ class HeadForwarder:
         given = self._given.get(node, set())
         due = [signed for signed in others if signed.signature not in given]
         for start in range(0, len(due), BEATS_AT_ONCE):
-            beats = Beats(tuple(due[start : start + BEATS_AT_ONCE]))
-            if older := self._presence.older_voters():
-                beats = OLDER_VOTERS.put(beats, older, [self._presence.revision(node)])
-            turn.send(Kind.BEATS, node, beats)
+            turn.send(Kind.BEATS, node, Beats(tuple(due[start : start + BEATS_AT_ONCE])))
         self._given[node] = {signed.signature for signed in others}
 
     def _beats(self, node: bytes) -> list[SignedMessage]:

@@ -45,12 +45,12 @@ class FreezeKeeper:
         return tuple(dict.fromkeys(filter(None, chain.from_iterable(zip_longest(*lists)))))[:MAX_PASSED]
 
     def tick(self, turn: Turn) -> None:
-        """Send the freezes to each node that reads them, when they change, when it starts, and now and then."""
+        """Send the freezes to each node that has greeted, when they change, when it starts, and now and then."""
         running, now_ms = self.running(turn.now.wall_ms), turn.now.monotonic_ms
         if running != self._sent:
             self._sent, self._sent_ms = running, {}
         for node in (node.identity for node in self._roster.nodes) if running else ():
             is_due = node not in self._sent_ms or now_ms - self._sent_ms[node] >= REPEAT_MS
-            if is_due and self._members.is_current(node):
+            if is_due and self._members.has_greeted(node):
                 self._sent_ms[node] = now_ms
                 turn.send(Kind.RUNNING_FREEZES, node, RunningFreezes(running))

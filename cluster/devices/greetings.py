@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.hello import is_too_old, reads_release_14
+from cluster.protocol.messages.hello import is_too_old
 from cluster.protocol.messages.kinds import Header, Kind
 
 
@@ -31,11 +31,9 @@ class Greetings:
         """Return True if a coordinator has greeted as a release that is refused."""
         return coordinator in self._headers and is_too_old(self._headers[coordinator].session_id)
 
-    def reading_payees(self) -> dict[bytes, bytes]:
-        """Return the boot id of each coordinator that has greeted as a release which carries proposed payees."""
-        return {
-            key: hello.boot_id for key, hello in self._headers.items() if reads_release_14(hello.session_id)
-        }
+    def boot_ids(self) -> dict[bytes, bytes]:
+        """Return the boot id of each coordinator that has greeted, and is not too old."""
+        return {key: hello.boot_id for key, hello in self._headers.items() if self.has_greeted(key)}
 
     def has_greeted(self, coordinator: bytes) -> bool:
         """Return True if a coordinator has greeted since it started, and is not too old."""

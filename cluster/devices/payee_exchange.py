@@ -32,15 +32,14 @@ class PayeeExchange(PayeeSync):
         self.links.clear()
 
     def is_loaded(self, coordinator: bytes) -> bool:
-        """Return True if this device and a coordinator have read each other's dossiers, or that one can have none."""
+        """Return True if this device and a coordinator have read each other's dossiers."""
         link = self.links.get(coordinator)
-        is_level = link is not None and link.is_level(list(self.book.dossiers.values()))
-        return is_level or (self._greetings.has_greeted(coordinator) and coordinator not in self.carriers)
+        return link is not None and link.is_level(list(self.book.dossiers.values()))
 
     @property
     def carriers(self) -> dict[bytes, bytes]:
-        """The boot ids of the coordinators that have greeted as a release which carries proposed payees."""
-        return self._greetings.reading_payees()
+        """The boot ids of the coordinators that have greeted."""
+        return self._greetings.boot_ids()
 
     def carry(self, message: Message, roster: Roster, turn: Turn) -> None:
         """Take what is new and valid in a coordinator's message, unless it answers another process of this device."""

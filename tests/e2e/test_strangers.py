@@ -193,7 +193,7 @@ def test_a_coordinator_that_is_too_old_is_named(
         patch.setattr("cluster.protocol.messages.hello.OLDEST_REVISION", 1_000)
         assert run(words) == 7
     error = json.loads(capsys.readouterr().out)["error"]
-    assert error["code"] == "coordinator-too-old" and "0.13" in str(error)
+    assert error["code"] == "coordinator-too-old" and "0.14" in str(error)
     assert run(words) == 0
 
 

@@ -18,7 +18,6 @@ from assent._client.channels.dealing.files import check_disk, finish, opened_boo
 from assent._client.channels.dealing.sizes import BookSize, file_bytes, size_for
 from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.requests import BookPiece, Status
-from cluster.features.channels.protocol.revisions import encode_for
 from curve import SecretScalar
 from frost.locks import unlock_alone
 from lightning.bolt3 import shachain
@@ -134,13 +133,11 @@ def test_the_last_lock_of_the_largest_book_can_be_uploaded_and_proven():
     assert decode(encode(BookPiece(book.header, offset, block)), BookPiece).offset > 2**32
 
 
-def test_older_rules_and_older_clients_get_no_large_book():
+def test_older_rules_take_no_large_book():
     world = World().open()
     for rules, bits, tag in ((3, 18, None), (3, 19, BOOK_TAG), (4, 24, None)):
         proposal = replace(world.proposal, book=header(world.group.key, bits))
         assert tag_of(check_proposal, world.group, State(rules=rules), proposal) == tag
-    status = Status(KEY, State(), books=(header(KEY, 18), header(KEY, 19)), book_bits=19)
-    assert encode_for(status, 0) == encode(Status(KEY, State(), books=status.books[:1]))
 
 
 def test_payments_a_day_give_the_bits_and_only_the_usual_size_yields_to_a_cap():

@@ -30,7 +30,6 @@ from assent._device.monitoring.channel_samples import channel_samples
 from assent.service.delivery.notices import event_notice
 from cluster.errors import Waiting
 from cluster.features.channels.admin.hosted import hosted_health
-from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.protocol.route_terms import own_alias
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Freeze
@@ -116,7 +115,7 @@ def test_the_hint_has_both_hops_or_says_what_is_missing(story):
     assert "forwarding is off" in refusal(story.down)
 
 
-def test_open_and_refused_forwards_are_shown_but_not_to_an_older_client(story):
+def test_open_and_refused_forwards_are_shown(story):
     world = story.cluster
     world.forward(fee_msat=0)
     world.held()
@@ -125,7 +124,6 @@ def test_open_and_refused_forwards_are_shown_but_not_to_an_older_client(story):
     samples = set(channel_samples(health_of(world.wallet, world.roster, status, None)))
     assert {refused, ("channel_open_forward_sats", MSAT // 1000, ("channels",))} < samples
     assert refused in channel_samples(*hosted_health(world.coordinator))
-    assert encode_for(status, 8) == encode_for(replace(status, forwards=None, refused_forwards=None), 8)
 
 
 def test_the_books_agree_at_every_entry_and_have_each_fee_once(story):

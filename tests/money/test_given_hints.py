@@ -12,7 +12,6 @@ from worlds.http_api import ApiClient, new_token
 from worlds.unstored import sign
 
 import assent
-from assent._client.channels.news_line import NewsLine
 from assent._client.channels.route_hints import _text, parse_hint
 from assent._client.service_config import HttpConfig
 from assent.events import ignore
@@ -109,18 +108,13 @@ def test_a_token_that_only_receives_cannot_set_the_hint(purse):
     assert hints(purse) == purse.paths
 
 
-def test_a_hint_that_does_not_fit_changes_nothing(purse, monkeypatch):
+def test_a_hint_that_does_not_fit_changes_nothing(purse):
     too_large = ((replace(purse.paths[0][1], scid=-1),),)
     assert (
         purse.cluster.ask_news(UseHint(purse.cluster.channel_id, too_large)).refused.tag == "channel-request"
     )
     assert use(purse, TEXT, fails=4)["error"]["code"] == "channel-refused"
     assert use(purse, fails=2) == use(purse, TEXT, "--off", fails=2)
-    monkeypatch.setattr(NewsLine, "has_release_14", False)
-    assert (
-        use(purse, _text(purse.paths), fails=assent.PeerError.exit_code)["error"]["code"]
-        == "coordinator-too-old"
-    )
     assert hints(purse) == ()
 
 

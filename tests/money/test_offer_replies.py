@@ -9,7 +9,7 @@ from worlds.offers import invoice_error
 from worlds.onion_relays import Shop
 
 from assent._client.channels import offer_replies
-from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.news_line import news_line
 from assent._client.channels.offer_replies import OfferDesk, fetch_reply
 from cluster.errors import PeerError
 from lightning.invoice_requests import read_reply
@@ -73,11 +73,6 @@ def test_the_payees_refusal_is_quoted(fetch, shop):
 def test_a_silent_payee_is_not_blamed_on_the_host(fetch, shop):
     shop.reply = lambda request: []
     assert error_of(fetch, shop).code == "no-invoice"
-
-
-def test_an_older_host_gets_no_request(fetch, shop, monkeypatch):
-    monkeypatch.setattr(NewsLine, "has_release_14", False)
-    assert (error_of(fetch, shop).code, shop.requests) == ("coordinator-too-old", [])
 
 
 def test_a_thread_gives_up_if_nothing_answers(made, shop, monkeypatch, capsys):

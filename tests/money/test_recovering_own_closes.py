@@ -15,7 +15,6 @@ from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.host import point_search
 from cluster.features.channels.protocol.host_requests import RecoverChannels
 from cluster.features.channels.signer.claim_view import ClaimView
-from lightning.duties import Standing
 
 pytestmark = pytest.mark.slow
 
@@ -94,14 +93,6 @@ def test_a_commitment_without_an_output_of_the_peer_is_found_among_other_books()
     assert (noted.trouble.tag, noted.view.waiting_sats) == ("channel-no-book", view.waiting_sats)
     cluster.upload(0)
     assert swept_sats(cluster, view) > view.waiting_sats - 2_000
-
-
-@longer
-def test_members_of_release_12_see_no_such_coins_and_the_command_says_so(purse, monkeypatch):
-    monkeypatch.setattr(Standing, "unplaced_sats", lambda standing: 0)
-    close_and_lose_all(purse.cluster)
-    [lost] = purse("channel", "recover", "--yes", "--wait", "0s", *PASS)["channels"]
-    assert "release 12" in lost["trouble"]
 
 
 @longer

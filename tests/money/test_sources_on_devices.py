@@ -261,17 +261,6 @@ def test_an_older_phone_gets_only_what_it_can_read(phone, shop, server):
         phone.service.answer("vault", GetChannelPayment("channels", by_offer))
 
 
-def test_an_older_first_device_still_lists_its_payments(phone, shop):
-    def older(answer):
-        if phone.sent[-1].ext or isinstance(answer, SourceQuoted):
-            raise PeerError("too old", code="upgrade-needed")
-        return answer
-
-    phone.lie = older
-    assert (listed(phone), listed(phone), len(phone.sent)) == ([], [], 3)
-    assert quote(phone, shop.offer())["code"] == "upgrade-needed"
-
-
 def test_a_freeze_after_the_review_pays_nothing_and_a_thaw_allows_a_new_payment(purse, phone, shop):
     cluster, offer = purse.cluster, shop.offer()
     for command, paid in ((Freeze, 0), (Thaw, 1)):

@@ -23,12 +23,10 @@ from cluster.features.channels.host import accounts, timeline
 from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
 from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability, Condition
 from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Phase, Status
-from cluster.features.channels.protocol.revisions import encode_for
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Phase
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import read_payable
 from lightning.terms import Limits
-from lightning.values import decode
 from lightning.wire import messages as wire
 
 pytestmark = pytest.mark.slow
@@ -233,8 +231,9 @@ def test_a_host_that_sends_no_facts_is_judged_by_its_trouble():
     cluster = Cluster().open()
 
     def by_older_host():
-        status = decode(encode_for(cluster.status(), 0), Status)
-        assert status.channels[0].facts is None
+        """Judge what a host of release 14 tells a client that has not greeted since its restart."""
+        status = cluster.status()
+        status = replace(status, channels=tuple(replace(shown, facts=None) for shown in status.channels))
         return ability(cluster, status)
 
     assert by_older_host().sendable_msat == ability(cluster).sendable_msat > 0

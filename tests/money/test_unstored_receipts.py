@@ -19,7 +19,7 @@ from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.invoices.unstored import UnstoredWish
-from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.news_line import news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent.http import unstored_intake
 from assent.service.channels import ChannelWorker
@@ -98,7 +98,7 @@ def test_a_receipt_has_its_event_and_its_rows_with_the_route(purse):
         assert "has stored no invoice" in purse.said
 
 
-def test_the_intake_refuses_a_long_queue_a_theft_and_an_older_host(purse, monkeypatch):
+def test_the_intake_refuses_a_long_queue_and_a_theft(purse, monkeypatch):
     wish = UnstoredWish(MSAT, ROUTE)
     monkeypatch.setattr(unstored_intake, "_MOST_WAITING", 3)
     monkeypatch.setattr(unstored_intake, "_MOST_AT_ONCE", 2)
@@ -106,9 +106,6 @@ def test_the_intake_refuses_a_long_queue_a_theft_and_an_older_host(purse, monkey
     assert (len({invoice.text for invoice in made}), late.code) == (3, "service-busy")
     monkeypatch.setattr("assent._client.channels.receivable.deposit_warning", lambda *_: "a node is stolen")
     assert [error.code for error in submit(purse, *[wish] * 3)] == ["wallet-unsafe"] * 3
-    monkeypatch.setattr("assent._client.channels.receivable.deposit_warning", lambda *_: "")
-    monkeypatch.setattr(NewsLine, "has_release_14", False)
-    assert submit(purse, wish)[0].code == "coordinator-too-old"
 
 
 @pytest.mark.parametrize("is_lost", [False, True])

@@ -5,12 +5,11 @@ from importlib.metadata import version
 from typing import Annotated
 
 import pytest
-from msgspec import Struct
+from msgspec import Meta, Struct
 from stored.archives import FILES, RELEASE, ROOT, STORED, VERSION, releases
 from stored.formats import field_lines, formats, lost_lines, schemas_in, shape_of
 from stored.old_payments import OldClient
 
-from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.kinds import Busy, Gone, Header
 from cluster.protocol.messages.tails import Field
 
@@ -112,7 +111,7 @@ def migrate(run):
 def test_a_shape_has_nested_fields_in_their_order():
     class Inner(Struct, array_like=True):
         txid: bytes
-        vout: Annotated[int, SINCE_14] = 0
+        vout: Annotated[int, Meta(title="no bound")] = 0
 
     class Outer(Struct):
         coins: list[Inner]

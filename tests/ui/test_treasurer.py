@@ -12,7 +12,7 @@ from cluster.protocol.messages.kinds import Kind
 
 @pytest.mark.parametrize(
     ("revision", "greets", "code"),
-    [(8, True, ""), (7, True, "upgrade-needed"), (8, False, "first-device-unreachable")],
+    [(9, True, ""), (8, True, "upgrade-needed"), (9, False, "first-device-unreachable")],
 )
 def test_a_request_waits_for_the_coordinators_greeting(revision, greets, code, monkeypatch):
     monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))

@@ -10,8 +10,8 @@ from cluster.protocol.messages.codec import seal_message, stored_message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 
 
-def run_older(world: World, *names: str, revision: int = 7) -> None:
-    """Have these machines, and no others, greet with `revision` from now on. The default is that of release 11."""
+def run_older(world: World, *names: str, revision: int = 8) -> None:
+    """Have these machines, and no others, greet with `revision` from now on. The default is that of release 13."""
 
     def deliver(envelope: Envelope) -> None:
         if envelope.kind is Kind.HELLO and envelope.sender in names:

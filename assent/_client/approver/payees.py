@@ -94,16 +94,10 @@ def propose_payee(
 
     Raises:
         UsageError: the name or an address is invalid, the name is taken, or too many proposals are open.
-        PeerError: no coordinator carries proposals.
+        PeerError: no coordinator answers.
     """
     person = connection.person
     _fetch(connection)
-    if not person.payees.carriers:
-        raise PeerError(
-            f"{connection.where} runs a release before 0.14, which carries no proposals of payees; upgrade it, "
-            "or have each node's owner run `assent policy allow ADDRESS --here`",
-            code="coordinator-too-old",
-        )
     wallet_id = called(wallet, person.wallets.values()).wallet_id if wallet else NO_WALLET
     connection.send(person.propose_payee(addresses, name, wallet_id, now(), os.urandom(32)))
     dossier = person.payees.proposed

@@ -70,7 +70,7 @@ class HistoryUpkeep:
         rows = self._told = self._ledger.book.rows(query, MAX_BATCH)
         if not rows or (len(rows) < MAX_BATCH and self._ledger.now_ms() - rows[0][3] < WAIT_MS):
             return None
-        if not self._line.has_release_14:
+        if not self._line.has_greeted:
             return None
         return ConfirmBooked(
             tuple(row[1] for row in rows if not row[2]), tuple(row[1] for row in rows if row[2])

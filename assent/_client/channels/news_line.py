@@ -14,7 +14,6 @@ from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
 from cluster.features.channels.protocol.payments import (
-    AskInvoices,
     FetchInvoice,
     News,
     PaymentAsks,
@@ -56,8 +55,7 @@ class NewsLine:
     @property
     def fresh(self) -> News | None:
         """The newest message, unless it is too old to tell the log's height, or a restarted host has yet to greet."""
-        has_greeted = self.connection.client.has_greeted(self.host.identity)
-        return self.latest if has_greeted and time.monotonic() - self._heard_at < _FRESH_S else None
+        return self.latest if self.has_greeted and time.monotonic() - self._heard_at < _FRESH_S else None
 
     @property
     def due_at(self) -> float:
@@ -66,29 +64,14 @@ class NewsLine:
         return 0.0 if has_unread else min(self._search.due_at, self.connection.due_at)
 
     @property
-    def has_release_14(self) -> bool:
-        """True if the host has greeted with that release or a later one."""
-        return self.host.identity in self.connection.client.payees.carriers
+    def has_greeted(self) -> bool:
+        """True if the host has greeted since it started."""
+        return self.connection.client.has_greeted(self.host.identity)
 
     def former_hosts(self) -> set[bytes]:
-        """Return the other coordinators that have greeted with release 14, if the host has ever changed."""
+        """Return the other coordinators that have greeted, if the host has ever changed."""
         others = self.connection.client.payees.carriers.keys() - {self.host.identity}
         return others if known_change(self.connection, self.wallet) else set()
-
-    def require_release_14(self, action: str) -> None:
-        """Raise PeerError if the host does not answer, or is too old for `action`."""
-        if not self.has_release_14:
-            self.ask(AskInvoices(()))  # it greets before it answers
-        if not self.has_release_14:
-            raise self.too_old(action)
-
-    def too_old(self, action: str) -> PeerError:
-        """Return the error for a host whose release is too old for `action`."""
-        return PeerError(
-            f"coordinator {self.host.name}, which hosts the channels, needs Assent 0.14 or later to {action}; "
-            "upgrade it",
-            code="coordinator-too-old",
-        )
 
     def send(self, asks: PaymentAsks | FetchInvoice, to: bytes = b"") -> HostCall:
         """Send a request, by default to the host, and repeat it until it is answered or the returned call is ended."""

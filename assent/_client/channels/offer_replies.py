@@ -12,7 +12,6 @@ from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError, PeerError, Refused, one_line
 from cluster.features.channels.protocol.payments import (
     FETCH_MS,
-    AskInvoices,
     FetchInvoice,
     News,
     SignInvoices,
@@ -22,19 +21,16 @@ from cluster.io.storage.datadir import DataDir
 __all__ = ["OfferDesk", "fetch_reply"]
 
 PATIENCE_S = FETCH_MS / 1000 + 5
-_ACTION = "pay an offer"
 
 
 def fetch_reply(line: NewsLine, request: bytes) -> bytes:
     """Return the payee's invoice for a request, as TLV records. Raise PeerError if there is none."""
-    line.require_release_14(_ACTION)
     return _reply_in(line.ask(FetchInvoice(request), PATIENCE_S, most_s=PATIENCE_S))
 
 
 @dataclass(eq=False, slots=True)
 class _Wish:
     asks: FetchInvoice | SignInvoices
-    action: str
     results: SimpleQueue[News | ClusterError] = field(default_factory=SimpleQueue)
 
 
@@ -53,11 +49,11 @@ class OfferDesk:
 
     def fetch(self, request: bytes) -> bytes:
         """Return or raise what `fetch_reply` does."""
-        return _reply_in(self.ask(FetchInvoice(request), _ACTION, PATIENCE_S))
+        return _reply_in(self.ask(FetchInvoice(request), PATIENCE_S))
 
-    def ask(self, asks: FetchInvoice | SignInvoices, action: str, timeout_s: float) -> News:
-        """Return the host's answer. Raise PeerError if there is none, or if the host is too old for `action`."""
-        self._wishes.add(wish := _Wish(asks, action))
+    def ask(self, asks: FetchInvoice | SignInvoices, timeout_s: float) -> News:
+        """Return the host's answer. Raise PeerError if there is none."""
+        self._wishes.add(wish := _Wish(asks))
         wake_log_watches(self._datadir)
         try:
             result = wish.results.get(timeout=timeout_s)
@@ -71,18 +67,18 @@ class OfferDesk:
 
     def step(self, line: NewsLine, theft: Callable[[], str] = str) -> None:
         """Send the new requests, and hand out the answers, without waiting. `theft` says why nobody should pay us."""
-        before, self._addressee = self._addressee, (line, line.host, line.has_release_14)
+        before, self._addressee = self._addressee, (line, line.host)
         for wish in [each for each in self._calls if each not in self._wishes or before != self._addressee]:
             self._calls.pop(wish).end()
         for wish in self._wishes.copy():
-            if wish not in self._calls:  # a host greets before it answers, which shows its release
-                self._calls[wish] = line.send(wish.asks if line.has_release_14 else AskInvoices(()))
+            if wish not in self._calls:
+                self._calls[wish] = line.send(wish.asks)
             try:
                 if (news := line.answer(self._calls[wish])) is None:
                     continue
                 if isinstance(wish.asks, SignInvoices) and (warning := theft()):
                     raise Refused(warning, code="wallet-unsafe")
-                wish.results.put(news if line.has_release_14 else line.too_old(wish.action))
+                wish.results.put(news)
             except ClusterError as error:
                 wish.results.put(error)
             self._wishes.discard(wish)

@@ -116,7 +116,7 @@ def _checked(recovered: Recovered) -> Recovered:
         return recovered
     text = "; ".join(channel.line() for channel in left)
     error: StateError | Waiting = Waiting(
-        f"{text}; upgrade the host if it has release 12, and run this command again to continue",
+        f"{text}; run this command again to continue",
         code="channel-waiting",
     )
     if any(channel.stage == "unswept" for channel in left):
@@ -152,8 +152,6 @@ def _channel(link: HostLink, noted: NotedChannel, answer: HostAnswer) -> LostCha
         )
     elif view.ending is Ending.MUTUAL:
         trouble = "by agreement, so that our part went straight to the wallet"
-    elif view.closing_height and not view.waiting_sats + view.returned_sats:
-        trouble = "if a member has release 12, upgrade it and ask again: it overlooks our own forced close"
     closed = "closed" if view.waiting_sats else "done"
     if view.is_unplaced:
         closed = "unswept" if refusal is not None and refusal.tag == "channel-no-book" else "searching"

@@ -32,7 +32,6 @@ _ONE_HOP = "no other peer has sent its forwarding terms, so only our own peers c
 def route_hint(client: ClientSession, wallet: Wallet, channel: str, upstream: str = "") -> RouteHint:
     """Return the hint for the peer of a channel. Raise Refused unless the members forward to it."""
     with news_line(client, _checked(wallet)) as line:
-        line.require_release_14("forward")
         channels = _channels(HostLink(line.connection, wallet))
         payee = find_channel(channels, channel)
         source = bytes.fromhex(find_channel(channels, upstream).id) if upstream else None
@@ -51,7 +50,6 @@ def route_hint(client: ClientSession, wallet: Wallet, channel: str, upstream: st
 def use_route_hint(client: ClientSession, wallet: Wallet, channel: str, paths: Paths) -> Channel:
     """Have all new invoices name a channel by `paths`, or by none if they are empty. Return the channel."""
     with news_line(client, _checked(wallet)) as line:
-        line.require_release_14("use a route hint")
         link = HostLink(line.connection, wallet)
         channel_id = find_channel(_channels(link), channel).id
         if (refused := line.ask(UseHint(bytes.fromhex(channel_id), paths)).refused) is not None:

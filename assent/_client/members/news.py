@@ -88,11 +88,11 @@ def older_releases(shown: MembersShown) -> Iterator[News]:
     """Yield a warning about the nodes, and one about the coordinators, that run an older release."""
     if shown.older_nodes:
         text = (
-            f"node {', '.join(shown.older_nodes)} runs an older release (before 0.12) and is refused: "
+            f"node {', '.join(shown.older_nodes)} runs an older release (before 0.14) and is refused: "
             "it ignores changes of members, and keeps obeying a removed party"
         )
         yield News("older-release", text, UPGRADE_ADVICE)
     if shown.older_coordinators:
         effect = "it is not used" if shown.can_change else "nothing is signed and members cannot be changed"
-        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release (before 0.12), so {effect}"
+        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release (before 0.14), so {effect}"
         yield News("older-release", text, UPGRADE_ADVICE)

@@ -294,7 +294,7 @@ class PolicySource:
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
-        # Until this node has upgraded its policy, some member may be unable to read today's.
+        # Until this node has upgraded its policy, an air-gapped signer may be unable to read today's.
         profiles, own = with_tiers(built_in_policy_texts(), self._tiers), profile_in(self._own[0])
         profiles = profiles if has_new_keys(own) or self._tiers or kind == SPARE else as_before(profiles)
         text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)

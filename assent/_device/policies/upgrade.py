@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,19 +16,19 @@ from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent._device.policies.rescue_address import parse_rescue
-from assent._device.policies.upgrade_words import edit_words, older_words
+from assent._device.policies.upgrade_words import OLDER_SIGNERS, edit_words
 from assent._device.policies.vacancies import roster_at
 from assent.events import Event, Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
-from cluster.features.pairing.protocol.set_ups import as_before, is_plain_address
+from cluster.features.pairing.protocol.set_ups import is_plain_address
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
-from cluster.protocol.requests.policy_changes import impossible_consents, missing_consents, rule_of
+from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare
@@ -71,7 +70,7 @@ class PolicyUpgrade(Struct, frozen=True):
         dropped: what the owner would lose.
         if_lost: what to do if somebody whose consent the change needs is lost, or None if it needs none.
         text: the new policy.
-        older: what machines of release 12 or 13 mean for this upgrade, or None if they do not matter.
+        older: a warning about air-gapped signers before release 14, or None if they can read the new policy.
         file: the file to which it was written, if any.
     """
 
@@ -96,7 +95,6 @@ class UpgradePlan:
     Attributes:
         replaces_pending: another change is pending. The upgrade includes it, and its wait starts again.
         missing: the consents that the change needs and that nobody in the roster can give, or "".
-        is_unreadable: a machine whose consent is needed cannot read the new policy.
     """
 
     upgrade: PolicyUpgrade
@@ -104,7 +102,6 @@ class UpgradePlan:
     wallet: str
     replaces_pending: bool
     missing: str
-    is_unreadable: bool = False
 
     def check(self, *, force: bool) -> None:
         """Raise unless the upgrade may be proposed. `force` accepts the loss of what it drops."""
@@ -113,8 +110,6 @@ class UpgradePlan:
                 f"this policy cannot be loosened, because of missing consents ({self.missing}); {self.upgrade.if_lost}",
                 code="policy-change-locked",
             )
-        if self.is_unreadable:
-            raise StateError(f"nothing was changed: {self.upgrade.older}", code="policy-change-locked")
         if self.upgrade.dropped and not force:
             dropped = "; ".join(map(edit_words, self.upgrade.dropped))
             raise Refused(
@@ -133,32 +128,17 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
     node = Node(datadir)
     if choices.rescue_to:
         _check_rescue_address(choices.rescue_to, node, wallet)
-    older = (node.status().older_voters or ()) if node.is_running() else ()
-    plan = _plan(node, wallet, choices, built_in_policy_texts(), older)
-    if plan.is_unreadable:  # the rest, such as a rescue address, need not wait for that machine
-        readable = _plan(node, wallet, choices, as_before(built_in_policy_texts()), older)
-        if readable.upgrade.state != "current" and not readable.is_unreadable:
-            note = f"this upgrade leaves out the newest keys, because {plan.upgrade.older}"
-            return replace(readable, upgrade=structs.replace(readable.upgrade, older=note))
-    return plan
-
-
-def _plan(
-    node: Node, wallet: str, choices: Choices, profiles: Mapping[str, str], older: Sequence[str]
-) -> UpgradePlan:
-    datadir, is_running = node.datadir, node.is_running()
-    present = roster_at(datadir)
-    roster = _policy_roster(present, datadir)
+    is_running = node.is_running()
+    roster = _policy_roster(roster_at(datadir), datadir)
     active = active_texts(datadir, wallet)
     pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
     latest = active if pending is None else _proposed_texts(node, pending, active)
-    found = upgrade_of(latest.text, read_config(datadir).name, roster, profiles, choices)
+    found = upgrade_of(latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices)
     texts, is_new = replace(latest, text=found.text), found.text != latest.text
     old = profile_of(active)
     new = _checked(texts, old, roster)
     diff = compare(old, new)
-    loosens, is_keyed = diff.direction.value in {"looser", "both"}, is_new and has_new_keys(new)
-    is_needed = loosens and is_keyed and _needs_one_of(older, rule_of(old), present)
+    loosens = diff.direction.value in {"looser", "both"}
     upgrade = PolicyUpgrade(
         state="available" if is_new else "current" if pending is None else "pending",
         recognised=found.recognised or None,
@@ -170,16 +150,10 @@ def _plan(
         if_lost=_if_lost(rule_of(old)),
         text=found.text,
         change=None if is_new else pending,
-        older=older_words(older, is_needed=is_needed) if is_keyed else None,
+        older=OLDER_SIGNERS if is_new and has_new_keys(new) else None,
     )
     missing = impossible_consents(rule_of(old), roster) if loosens else ""
-    return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing, is_needed)
-
-
-def _needs_one_of(names: Sequence[str], rule: ChangeRule, roster: Roster) -> bool:
-    """Return True if `rule` cannot be met without the consent of one of these nodes and approvers."""
-    others = {each.identity for each in (*roster.nodes, *roster.people) if each.name not in names}
-    return "; ".join(missing_consents(rule, roster, others)) != impossible_consents(rule, roster)
+    return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing)
 
 
 def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:

@@ -1,12 +1,15 @@
-"""The sentences of `assent policy upgrade` about an owner's edits, and about machines of an older release."""
+"""The sentences of `assent policy upgrade` about an owner's edits, and about older air-gapped signers."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-__all__ = ["edit_words", "older_words"]
+__all__ = ["edit_words", "OLDER_SIGNERS"]
 
 _KINDS = {"tiers": "tier", "lists": "list"}
+
+OLDER_SIGNERS = (
+    "an air-gapped signer with a release before 0.14 cannot read the new policy, so it can neither "
+    "consent to this node's changes nor cancel them; upgrade any such device first"
+)
 
 
 def edit_words(edit: str) -> str:
@@ -24,20 +27,3 @@ def edit_words(edit: str) -> str:
     if value == "removed":
         return f"the removal of {what.replace('your', 'the', 1)}"
     return what if value.startswith(("{", "[")) else f"{what}, {value}"
-
-
-def older_words(names: Sequence[str], *, is_needed: bool) -> str:
-    """Say what the new keys mean for machines of release 12 or 13. `names` has those that are known."""
-    if not names:
-        return (
-            "a node or approver that still runs Assent 0.12 or 0.13 cannot read the new policy, so it can neither "
-            "consent to this node's changes nor cancel them; upgrade any such device first"
-        )
-    who = " and ".join(names)
-    effect = (
-        "and the change needs that consent" if is_needed else "nor see or cancel this node's later changes"
-    )
-    return (
-        f"{who} last connected with Assent 0.12 or 0.13, which cannot read `counts: unasked` or `change.payees`, "
-        f"{effect}; upgrade Assent on {who}, let it connect{', and run this command again' * is_needed}"
-    )

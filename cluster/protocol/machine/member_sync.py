@@ -24,7 +24,7 @@ from cluster.protocol.members.exchange import (
     without_countdowns,
 )
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.hello import is_too_old, reads_release_14, too_old_text
+from cluster.protocol.messages.hello import is_too_old, too_old_text
 from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.members import Held, Members, WalletProof
 from cluster.protocol.records.members import LinkRecord
@@ -69,7 +69,6 @@ class MemberSync:
         self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
         self._old_boots: dict[bytes, bytes] = {}
-        self._current: set[bytes] = set()
         self._named: set[bytes] = set()
         self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
@@ -81,8 +80,6 @@ class MemberSync:
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         sender, peer = header.sender, self._peers.get(header.sender)
-        if header.kind is Kind.HELLO:
-            (self._current.add if reads_release_14(header.session_id) else self._current.discard)(sender)
         if header.kind is Kind.HELLO and is_too_old(header.session_id):
             self.unable.add(sender)
             self._old_boots[sender] = header.boot_id
@@ -155,10 +152,6 @@ class MemberSync:
         """Return True if a peer has been heard, and is not too old."""
         return key in self._peers
 
-    def is_current(self, key: bytes) -> bool:
-        """Return True if a peer's latest `Hello` showed release 14 or later."""
-        return key in self._current
-
     def is_level(self, key: bytes, *, with_countdowns: bool = False) -> bool:
         """Return True if a peer is known to hold the same links and statements as this machine."""
         peer = self._peers.get(key)
@@ -186,7 +179,7 @@ class MemberSync:
         )
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
-        wanted = with_statements, with_countdowns = self._with_statements(key), key in self._current
+        wanted = with_statements, with_countdowns = self._with_statements(key), key != self.board.me
         cached = self._catalogues.get(wanted)
         if cached is None or cached[0] != self.board.version:
             items = catalogue(self.board, with_statements=with_statements, with_countdowns=with_countdowns)

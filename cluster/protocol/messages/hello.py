@@ -57,13 +57,3 @@ def is_too_old(session_id: bytes) -> bool:
 def too_old_text(name: str) -> str:
     """Return the sentence that names a machine of a release before 14, with the way to upgrade it."""
     return f"{name} runs a release older than 0.14 and is refused: {UPGRADE_ADVICE}"
-
-
-def reads_release_14(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id reads the kinds and statements of release 14."""
-    return int.from_bytes(session_id, "big") >= 9
-
-
-def reads_revocations(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id takes proofs that our commitments are revoked."""
-    return int.from_bytes(session_id, "big") >= 9

@@ -87,7 +87,7 @@ TOKEN_MAX_UNPAID = Field(22, "TokenRecord", "max_unpaid", int)
 """A token without it has no limit of its own. With 0, the limit follows from the wallet's gap limit."""
 
 OLDER_VOTERS = Field(23, "Beats", "older_voters", bytes)
-"""The first four bytes of the key of each node and approver that the coordinator has seen with release 12 or 13."""
+"""The first four bytes of the key of each node and approver that a coordinator of release 14 saw with 12 or 13."""
 
 PAYMENT_LIFE = Field(41, "PaymentRecord", "life_ms", int)
 FRONT_END = Field(43, "PaymentRecord", "front_end", str)

@@ -113,7 +113,9 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
         return "not received"
     if report is None:
-        return "not received yet; its owner must run release 0.14 or later online, or carry a bundle to it"
+        return (
+            "not received yet; its owner must run it online, or carry a bundle to it if it has 0.14 or later"
+        )
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
     when = f"on {date(report.due_ms)}" if report.due_ms else "after its cooldown"

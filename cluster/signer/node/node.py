@@ -320,7 +320,7 @@ class Node(Handlers):
         members_due = self.members.tick(turn)
         if not self.parts.failed:  # a feature may have rules for dealing
             self.dealing.tick(turn)
-        if self._passer.tick(turn, filter(self.members.sync.is_current, self.routers)):
+        if self._passer.tick(turn, self.routers):
             self.signing.verdicts.judge_all(turn)
         self.settings.tick(self.judge.suspensions.keys, turn)
         self._lies.tick(turn)

@@ -10,7 +10,6 @@ from cluster.protocol.machine.parts import RESTART_NEEDED, Part
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.hello import reads_release_14
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -59,8 +58,8 @@ class PayeeGate(Part):
         return self.handler is None or self.handler.needs(entry, wallet_id)
 
     def greeted(self, hello: Header, *, is_rescue_only: bool) -> None:
-        """Exchange dossiers with a coordinator from now on, if it carries them."""
-        if reads_release_14(hello.session_id) and not is_rescue_only:
+        """Exchange dossiers with a coordinator from now on, unless it only serves a rescue."""
+        if not is_rescue_only:
             self._carriers[hello.sender] = hello.boot_id
             if self.handler is not None:
                 self.handler.sync.link(hello.sender, hello.boot_id)

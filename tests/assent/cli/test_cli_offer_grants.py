@@ -15,9 +15,7 @@ from assent._client.price.cache import use_source
 from assent._client.price.source import source_of
 from assent.cli.commands import run
 from assent.node import Node
-from cluster.errors import StateError, UsageError
-from cluster.signer.judge.profiles import Texts
-from cluster.signer.peers.heartbeats import BeatHandler
+from cluster.errors import UsageError
 from taproot import Network
 from tests.money import test_price
 
@@ -108,16 +106,6 @@ def test_no_offer_is_allowed_in_a_policy_without_channels(home, capsys):
     assert run(["policy", "allow", OFFER, "--yes", *AT_NODE, *PASS]) == 2
     [line] = capsys.readouterr().err.splitlines()
     assert "--wallet" in line
-
-
-def test_no_change_is_proposed_that_older_devices_could_neither_read_nor_cancel(home, monkeypatch):
-    node, sign = Node(home.datadir), home.world.keys["node0"].identity().sign
-    monkeypatch.setattr(BeatHandler, "older_voters", lambda _: ("anna",))
-    looser = policy(f"{{name: shop, when: {{pays_only: [{OFFER}]}}, then: approve}}")
-    with pytest.raises(StateError, match="upgrade anna"):
-        node.set_policy(Texts(looser), sign, wallet="channels")
-    stricter = f"{FRIENDS}\ndeny: [{{name: shop, when: {{pays_any: [{OFFER}]}}}}]"
-    assert node.set_policy(Texts(stricter), sign).in_force
 
 
 def test_a_member_without_a_client_takes_a_price_source_for_its_grants(home, server, capsys):

@@ -1,25 +1,16 @@
 """Setting a policy with `channels.forward` and `channels.loop_out` at a running node."""
 
 import pytest
-from profiles.shipped import CONFIGS, texts
+from profiles.shipped import CONFIGS
 from worlds.homely import AT_NODE, PASS
 
 from assent.cli.commands import run
 from assent.node import Node
-from cluster.errors import StateError
-from cluster.signer.peers.heartbeats import BeatHandler
 from tests.assent.cli import test_cli_offer_grants
 
 home = test_cli_offer_grants.home
 
 ELECTRUM = '{kind: electrum, url: "tcp://127.0.0.1:1"}'
-
-
-def test_it_is_not_proposed_while_an_older_device_could_not_cancel_it(home, monkeypatch):
-    monkeypatch.setattr(BeatHandler, "older_voters", lambda _: ("anna",))
-    sign = home.world.keys["node0"].identity().sign
-    with pytest.raises(StateError, match="upgrade anna"):
-        Node(home.datadir).set_policy(texts("routing"), sign, wallet="channels")
 
 
 @pytest.mark.parametrize(("chain", "warns"), [(ELECTRUM, True), (f'[{ELECTRUM}, "127.0.0.1:2"]', False)])

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
-from worlds.older_release import run_older
 
 from assent._device.doctor import ProblemCode, find_problems
 from assent._device.policies.upgrade import UpgradeAvailable
@@ -158,27 +157,12 @@ def test_the_screen_is_in_words(make, capsys):
     assert not {"{", "["} & set(screen)
 
 
-@pytest.mark.parametrize("older", [(), ("ann",), ("ann", "ben")])
-def test_it_names_the_treasurers_that_cannot_read_the_new_keys(tmp_path, monkeypatch, upgrade, older):
+def test_it_warns_that_an_older_air_gapped_signer_cannot_read_the_new_keys(tmp_path, monkeypatch, upgrade):
     monkeypatch.chdir(tmp_path)
     home = Home.make(
         tmp_path, PREVIOUS_POLICIES["company"], people=dict.fromkeys(("ann", "ben", "cara"), ("treasurer",))
     )
-    run_older(home.world, *older, revision=8)
-    for name in older:
-        home.world.restart(name)
-    home.world.run(ms=40_000)
     with home.running():
-        assert upgrade("--dry-run")[1]["older"].startswith(
-            f"{' and '.join(older)} last" if older else "a node"
-        )
-        if len(older) == 2:
-            error = upgrade()[1]["error"]
-            assert (error["code"], "ann and ben" in error["text"], pending(home)) == (
-                "policy-change-locked",
-                True,
-                [],
-            )
         said = upgrade("--rescue-to", RESCUE)[1]
     assert (said["state"], RESCUE in said["text"]) == ("pending", True)
-    assert ("counts: unasked}" in said["text"]) == (len(older) < 2)
+    assert "counts: unasked}" in said["text"] and "air-gapped" in said["older"]

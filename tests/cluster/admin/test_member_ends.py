@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, NodeWorld
-from worlds.older_release import run_older
 
 from assent.cli.member.screens import change_text
 from assent.cli.policy.shown import change_shown
@@ -210,18 +209,6 @@ def test_a_new_coordinator_exchanges_countdowns_only_if_both_ends_read_them() ->
     assert not any(map(is_countdown, members_for(board, (), is_caller=True).statements))
     assert READS_COUNTDOWNS not in members_for(board, ()).inventory
     assert sum(map(is_countdown, members_for(board, (READS_COUNTDOWNS,)).statements)) == 3
-
-
-def test_a_machine_of_release_13_is_sent_no_countdown() -> None:
-    world = started()
-    run_older(world, "node2", revision=8)
-    world.restart("node2")
-    world.settle(11_000)
-    change_id = replacing_eva(world)
-    assert world.key("node0") in world.board("node2").votes(change_id)
-    assert world.key("node0") not in world.board("node2").countdowns(change_id)
-    assert world.key("node0") in world.board("node1").countdowns(change_id)
-    assert members_at(world.node("node2"), world.watch.judges["node2"], world.now).delivered
 
 
 def own_changes(world: NodeWorld) -> list:

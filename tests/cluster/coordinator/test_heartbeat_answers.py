@@ -20,7 +20,7 @@ from cluster.protocol.machine.step import Now
 )
 def test_an_answer_waits_only_while_another_heartbeat_is_likely(beats, delay_ms):
     roster = Fields(nodes=[Fields(identity=b"a"), Fields(identity=b"b")])
-    heads = HeadForwarder(roster, Fields(older_voters=bytes))
+    heads = HeadForwarder(roster)
     for node, at_ms in beats:
         turn = Fields(now=Now(at_ms, at_ms), send=lambda *message: None)
         heads.tick(turn)

@@ -47,7 +47,7 @@ def test_a_person_reads_wallet_and_request_alone() -> None:
     assert company.world.person("ann").wallets.keys() == ann.wallets.keys()
 
 
-@pytest.mark.parametrize("revision", [7, 8])
+@pytest.mark.parametrize("revision", [8, 9])
 def test_a_person_sends_wallet_requests_only_to_a_coordinator_that_takes_them(revision, monkeypatch) -> None:
     world = Company().world
     monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))
@@ -57,7 +57,7 @@ def test_a_person_sends_wallet_requests_only_to_a_coordinator_that_takes_them(re
     world.perform("ann", ann.call_service(b"a request", world.now, world.entropy())[1])
     world.perform("ann", ann.look_at_nodes(world.now, world.entropy()))
     world.run(ms=1_000)
-    expected = (1, 3) if revision == 8 else (0, 0)
+    expected = (1, 3) if revision == 9 else (0, 0)
     assert (len(world.coordinator.wallet_requests.take_new()), len(ann.nodes)) == expected
 
 

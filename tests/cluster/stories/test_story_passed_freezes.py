@@ -7,7 +7,6 @@ from worlds.air_gapped import SafeWorld
 from worlds.evil import EvilCoordinator
 from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, NodeWorld
-from worlds.older_release import run_older
 from worlds.values import replace
 
 from cluster.protocol.messages.codec import MessageSigner
@@ -149,18 +148,6 @@ def test_a_freeze_that_was_signed_too_early_cannot_be_held_back_until_the_thirty
     assert not left_ms(world, wallet, "node2")
     passes(world, signed(world, wallet, "eva", ago_ms=0, label=b"3"))
     assert left_ms(world, wallet, "node2") == pytest.approx(3 * DAY_MS, abs=10_000)
-
-
-@pytest.mark.parametrize("older", ["coord", "node2"])
-def test_a_machine_of_release_13_is_sent_no_list(older):
-    world, wallet = made()
-    run_older(world, older, revision=8)
-    world.settle(11_000)
-    addressees = set()
-    world.hook = lambda e: [e] if e.kind is not Kind.RUNNING_FREEZES else addressees.add(e.addressee) or [e]
-    freeze(world, wallet, "eva")
-    world.settle(70_000)
-    assert addressees == (set() if older == "coord" else {"coord", "node0", "node1"})
 
 
 def test_an_air_gapped_signer_warns_its_owner_and_is_not_frozen():

@@ -48,10 +48,11 @@ def test_a_cluster_signs_when_every_message_has_an_odd_field():
         assert [request.ext for request in requests_at(world, name)] == [ODD]
 
 
-def test_a_coordinator_relays_no_tail_while_a_peer_is_of_release_13(monkeypatch):
-    monkeypatch.setattr("cluster.signer.node.node.REVISION", (8).to_bytes(32, "big"))
-    world = World()
+def test_a_coordinator_relays_no_tail_while_a_peer_has_announced_no_release():
+    world = World(people={"ann": ("treasurer",)})
     wallet = world.make_wallet()
+    world.stop("ann")
+    world.restart("coord")
     world.hook = adding(world, ODD, {"node0"})
     view = world.request(wallet, payment(wallet))
     assert world.run(lambda: view.final is not None)

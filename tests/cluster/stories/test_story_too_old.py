@@ -1,4 +1,4 @@
-"""A machine of a release before 12 is refused and named, and is welcome again once it is upgraded."""
+"""A machine of a release before 14 is refused and named, and is welcome again once it is upgraded."""
 
 import pytest
 from worlds.older_release import run_older
@@ -40,14 +40,14 @@ def is_signed(world, view):
 
 
 @pytest.mark.parametrize("name", ["node2", "coord", "client"])
-def test_release_12_is_welcome(world, name):
+def test_release_14_is_welcome(world, name):
     world.stop("node1")
-    start_as(world, name, 8)
+    start_as(world, name, 9)
     assert is_signed(world, world.request(world.wallet, payment(world.wallet)))
     assert not any(named_at(world, other) for other in world.seats)
 
 
-@pytest.mark.parametrize("revision", [0, 7])
+@pytest.mark.parametrize("revision", [0, 8])
 def test_an_old_node_signs_nothing_until_it_is_upgraded(world, revision):
     world.stop("node1")
     start_as(world, "node2", revision)
@@ -56,42 +56,42 @@ def test_an_old_node_signs_nothing_until_it_is_upgraded(world, revision):
     assert view.nodes[world.node("node2").me].reach == "version-mismatch"
     assert named_at(world, "coord") == [too_old_text("node2")]
     [news] = news_at(world, "node0")
-    assert "node node2" in news and "0.13" in news
+    assert "node node2" in news and "by way of 0.14" in news
 
-    start_as(world, "node2", 8)
+    start_as(world, "node2", 9)
     assert is_signed(world, view) and news_at(world, "node0") == []
 
 
 def test_a_node_that_was_upgraded_while_the_coordinator_was_stopped_is_no_longer_named(world):
-    start_as(world, "node2", 7)
+    start_as(world, "node2", 8)
     assert news_at(world, "node0")
     world.stop("coord")
-    start_as(world, "node2", 8)
+    start_as(world, "node2", 9)
     world.restart("coord")
     world.run(ms=6_000)
     assert news_at(world, "node0") == []
 
 
 def test_an_old_clients_request_is_refused_until_it_is_upgraded(world):
-    start_as(world, "client", 7)
+    start_as(world, "client", 8)
     assert not is_signed(world, world.request(world.wallet, payment(world.wallet)))
     assert not world.coordinator.signing.jobs.whole
     assert named_at(world, "coord") == [too_old_text("client")]
 
-    start_as(world, "client", 8)
+    start_as(world, "client", 9)
     assert is_signed(world, world.request(world.wallet, payment(world.wallet, label="later")))
 
 
 def test_an_upgraded_device_need_not_greet_a_coordinator_that_it_does_not_use(world):
-    start_as(world, "client", 7)
-    world.hook = lambda sent: [] if (sent.sender, sent.kind.name) == ("client", "HELLO") else [sent]
     start_as(world, "client", 8)
+    world.hook = lambda sent: [] if (sent.sender, sent.kind.name) == ("client", "HELLO") else [sent]
+    start_as(world, "client", 9)
     world.request(world.wallet, payment(world.wallet))
     assert world.run(lambda: bool(world.coordinator.signing.jobs.whole))
 
 
 def test_nobody_obeys_an_old_coordinator_until_it_is_upgraded(world):
-    start_as(world, "coord", 7)
+    start_as(world, "coord", 8)
     view = world.request(world.wallet, payment(world.wallet))
     assert not is_signed(world, view)
     node = world.node("node0")
@@ -99,9 +99,9 @@ def test_nobody_obeys_an_old_coordinator_until_it_is_upgraded(world):
     assert too_old_text("coord") in world.client.trouble and not view.nodes
     assert named_at(world, "node0") == [too_old_text("coord")]
     [news] = news_at(world, "node0")
-    assert "coordinator coord" in news and "0.13" in news
+    assert "coordinator coord" in news and "by way of 0.14" in news
 
-    start_as(world, "coord", 8)
+    start_as(world, "coord", 9)
     assert is_signed(world, view) and news_at(world, "node0") == [] and node.routers
 
 
@@ -111,7 +111,7 @@ def test_a_node_whose_only_coordinator_is_too_old_is_unhealthy(world):
         status, _ = NodeHandler(node, b"", node.judge).handle({"do": "status"}, world.now, b"")
         return list(_node_faults(status))
 
-    start_as(world, "coord", 7)
-    assert faults() == ["coordinator-unreachable"]
     start_as(world, "coord", 8)
+    assert faults() == ["coordinator-unreachable"]
+    start_as(world, "coord", 9)
     assert faults() == []

@@ -99,8 +99,6 @@ def _store(
 
 
 def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet) -> list[InvoiceRecord]:
-    if any(wish.hashed for wish in wishes):
-        line.require_release_14("sign an invoice with a description's hash")
     key, now_ms = group_of(line.wallet).key, wallet.ledger.now_ms()
     asked = [
         NewInvoice(

@@ -73,13 +73,13 @@ def _ending(ledger: Ledger, item: InvoiceNews) -> InvoicePaidRecord | InvoiceCan
     return None if stored.cancelled else InvoiceCancelledRecord(now_ms, item.payment_hash, item.lacks_history)
 
 
-def _corrections(ledger: Ledger, line: NewsLine, arrived: Sequence[News]) -> list[PaymentAsks]:
+def _corrections(ledger: Ledger, arrived: Sequence[News]) -> list[PaymentAsks]:
     """Return the requests for a host that lacks open invoices, or whose records are from before a cancellation."""
     said = (item for news in arrived for item in news.invoices)
     payable = {s.payment_hash for s in said if s.invoice and not s.is_cancelled and not s.preimage}
     stored = filter(None, map(ledger.index.invoices.with_hash, payable))
     revived = tuple(each.record.payment_hash for each in stored if each.cancelled)[:MAX_BATCH]
-    cancel = CancelInvoices(revived) if revived and line.has_release_14 else None
+    cancel = CancelInvoices(revived) if revived else None
     return [asks for asks in (cancel, forgotten_invoices(ledger, arrived)) if asks is not None]
 
 
@@ -106,7 +106,7 @@ class InvoiceWatch:
             self._call = self._line.send(AskInvoices(tuple(hash_ for _, hash_ in page))) if page else None
             self._after = page[-1][0] if len(page) == MAX_BATCH else 0
             self._ask_at = time.monotonic() + (_NEXT_PAGE_S if self._after else _ASK_EVERY_S)
-        if corrections := _corrections(self._ledger, self._line, arrived):
+        if corrections := _corrections(self._ledger, arrived):
             for call in self._correcting:
                 call.end()
             self._correcting = list(map(self._line.send, corrections))
@@ -140,7 +140,6 @@ def fetch_receipts(
 def ask_to_cancel(client: ClientSession, wallet: SyncedWallet, payment_hash: bytes) -> None:
     """Store that the host has cancelled an invoice, or that it is paid. Raise ClusterError if neither is so."""
     with news_line(client, wallet.known.wallet) as line:
-        line.require_release_14("cancel an invoice")
         news = line.ask(CancelInvoices((payment_hash,)))
         store_news(wallet.ledger, [*line.take(), news])
     item = next(
@@ -192,7 +191,7 @@ def _ask(
     news = line.ask(AskInvoices(hashes), timeout_s)
     if news.refused is not None:
         raise refusal_error(news.refused, "the host does not show the invoices")
-    for asks in _corrections(wallet.ledger, line, [news]):
+    for asks in _corrections(wallet.ledger, [news]):
         with suppress(PeerError):  # what was paid is stored all the same
             line.ask(asks, timeout_s)
     store_news(wallet.ledger, line.take())

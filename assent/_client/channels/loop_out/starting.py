@@ -19,7 +19,6 @@ from assent._client.channels.payments.intake import (
     fee_cap_msat,
 )
 from assent._client.channels.payments.orders import with_invoice
-from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.settling import ask_quote
 from assent._client.held_programs import check_not_held
 from assent._client.lightning.status import connector_of
@@ -156,10 +155,7 @@ def _plan(
     order = with_invoice(replace(order, again=False, max_fee_msat=wish.max_fee_msat), invoice)
     cap_msat = fee_cap_msat(order)
     with news_line(command.unlocked(), wallet.known.wallet) as line:
-        line.require_release_14("loop out")
         quote = ask_quote(line, invoice, cap_msat, command.channel_wait_s(), channel_id)
-        if line.latest and line.latest.refuses_blinded:
-            raise Refused(trouble_of(line.latest.refuses_blinded), code="channel-refused")
     if wish.max_fee_msat is None:  # members count the whole cap as a cost, so the usual 1 % would rarely fit
         cap_msat = min(cap_msat, 2 * quote.fee_msat + _SPARE_FEE_MSAT)
     amounts, keys = (wish.amount_sats, terms.sats, fee_sats), (terms.provider_key, terms.claim_key)

@@ -69,8 +69,6 @@ class Jams:
         for news in arrived:
             if news.payments:
                 self._note_jammed(news.jammed)
-        if self._jammed and not self._line.has_release_14:
-            self._note_jammed(())
 
     def ask(self, requested: Container[bytes]) -> None:
         """Ask the host about further payments. `requested` has the ids of those with an open request."""

@@ -10,7 +10,6 @@ from itertools import islice, zip_longest
 
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
-from assent._client.channels.payments.proofs import trouble_of
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
@@ -115,12 +114,6 @@ def request_or_stop(
     logged = payment_of(subject)
     if (logged.payment_hash, logged.msat) != (record.reference, order.amount_msat):
         return stop("its records do not match its invoice")
-    # Only machines that can read a request can end it.
-    if (paid := subject.spend.channel_payment) and (paid.invoice.is_blinded or loop):
-        if not line.has_release_14:
-            return stop(str(line.too_old("loop out" if loop else "pay along blinded paths")))
-        if latest.refuses_blinded is not None:
-            return stop(trouble_of(latest.refuses_blinded))
     request_id, request = line.connection.client.write_order(
         subject, line.host.identity, record.deadline_ms - moment.wall_ms, moment, os.urandom(32)
     )

@@ -41,8 +41,8 @@ def refresh_books(wallet: SyncedWallet, line: NewsLine) -> Status | None:
 
 
 def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:
-    """Ask a host that has answered on this connection about the open payments, unless it is too old for that."""
-    for row in ledger.index.channels.requested() if line.has_release_14 else ():
+    """Ask a host that has answered on this connection about the open payments."""
+    for row in ledger.index.channels.requested() if line.has_greeted else ():
         news = line.ask(AskPayments((row.request_id,)), timeout_s)  # several proofs may not fit one answer
         with ledger.locked():
             store_results(ledger, line, [row], [news])

@@ -73,8 +73,6 @@ def ask_quote(
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
     news = line.ask(AskQuote(invoice.text, max_fee_msat, channel_id or None), timeout_s)
     if (refused := news.refused) is not None:
-        if invoice.is_blinded:
-            line.require_release_14("pay along blinded paths")
         raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
     if news.quote is None:
         raise Misbehaviour("the host's answer has no quote; check that machine", code="channel-host-invalid")

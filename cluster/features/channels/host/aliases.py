@@ -8,7 +8,6 @@ from functools import partial
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.protocol.hosts import Aliases, KeepAliases
-from cluster.protocol.messages.tails import TAIL_REVISION
 
 LOOK_EVERY_MS = 1_000
 RETRY_MS, REPEAT_MS = 10_000, 600_000
@@ -39,8 +38,6 @@ class AliasKeeper:
 
     def _is_due(self, member: int, known: dict[bytes, bytes]) -> bool:
         context = self._wallet.context
-        if context.versions.revision(self._wallet.group.members[member]) < TAIL_REVISION:
-            return False
         has_all = member in self._kept and known.keys() <= self._kept[member].keys()
         pause_ms = REPEAT_MS if has_all else RETRY_MS
         return member not in self._asked_ms or context.now_ms - self._asked_ms[member] >= pause_ms

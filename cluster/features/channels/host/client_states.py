@@ -1,32 +1,20 @@
-"""Gives each client a wallet's certified state in a form that it can read."""
+"""Gives each client a wallet's certified state whole, or in pieces if it is large."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from msgspec import field
 from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.host_requests import HostAnswer
 from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.requests import Request, Status
 from cluster.features.channels.protocol.transfer import Source, travels_whole
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import TAIL_REVISION
-from lightning.log.state import ISOLATION_RULES
 from lightning.values import Value
 
 CarryOut = Callable[[Request, Message], Status | HostAnswer | None]
-
-
-class _TooOld(Value, frozen=True):
-    """An older client cannot decode this, and shows the field's name.
-
-    It would read any status that it can verify as "no channels", even with a refusal, and withdraw its fundings.
-    """
-
-    rules: int = field(name="this device is too old for these channels; upgrade Assent here, not on the host")
 
 
 class ClientStates:
@@ -42,13 +30,6 @@ class ClientStates:
         context, client = wallet.context, message.header.sender
         if isinstance(request.asks, AskPieces):
             return self._source.answer(client, request.asks, context.now_ms)
-        is_older = 0 < context.versions.revision(client) < TAIL_REVISION
-        if (
-            is_older
-            and wallet.records.state.rules >= ISOLATION_RULES
-            and not isinstance(request.asks, HostAsks)
-        ):
-            return _TooOld(wallet.records.state.rules)
         status = carry_out(request, message)
         if not isinstance(status, Status) or status.certificate is None or travels_whole(status.state):
             return status

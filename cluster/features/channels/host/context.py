@@ -25,12 +25,6 @@ class Versions(Protocol):
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the machine has greeted, and its release is not too old."""
 
-    def revision(self, who: bytes) -> int:
-        """Return the wire revision with which the machine has greeted, or 0."""
-
-    def reads_revocations(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release that takes proofs of revocations."""
-
 
 @dataclass(slots=True)
 class Context:

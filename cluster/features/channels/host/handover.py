@@ -11,7 +11,6 @@ from contextlib import suppress
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.members import Members
-from cluster.features.channels.host.newest_rules import older_members
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.troubles import Trouble
@@ -116,10 +115,6 @@ class HandoverLeader:
         wallet = self._wallet
         assert self._successor is not None  # `_choose` has checked
         check_upgradable(wallet, RECOVERY_RULES)
-        if older := older_members(wallet, self._successor):
-            raise Refusal(
-                Trouble.MEMBERS_ASLEEP, f"the change of members waits; upgrade Assent on {', '.join(older)}"
-            )
         self._check_books()
         yield from wallet.rounds.ask_quorum(AskHandover(self._successor.epoch), Done, wallet.group.w)
         self._is_agreed = True

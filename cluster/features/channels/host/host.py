@@ -23,7 +23,6 @@ from cluster.features.channels.protocol.kept import keep_shares
 from cluster.features.channels.protocol.payments import AskInvoices, AskReceipts, FetchInvoice, PaymentRequest
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import BookPiece, Query, Request
-from cluster.features.channels.protocol.revisions import encode_for
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
@@ -38,7 +37,7 @@ from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
 from lightning.node_key import NodeKey
 from lightning.peer_addresses import Announced
-from lightning.values import Value, decode
+from lightning.values import Value, decode, encode
 from lightning.wire.messages import OnionMessage, Pong
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
@@ -254,9 +253,8 @@ class Host:
 
     def _reply(self, message: Message, answer: Value | None, turn: Turn) -> None:
         if answer is not None:
-            payload = encode_for(answer, self._context.versions.revision(message.header.sender))
             with suppress(ValueError):  # too large; the client reports that the host is silent
-                turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(payload))
+                turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(answer)))
 
     def _busy_fetchers(self, turn: Turn) -> list[InvoiceFetcher]:
         """Return the fetchers that await a reply. They work without a visit of the channels."""

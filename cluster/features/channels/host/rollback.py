@@ -109,8 +109,7 @@ class RollbackWatch:
     def _show(self, proof: RevocationProof) -> None:
         wallet, context = self._hosted.wallet, self._hosted.wallet.context
         for member in wallet.members.reachable():
-            is_due = context.now_ms >= self._show_at_ms.get(member, 0)
-            if is_due and context.versions.reads_revocations(wallet.group.members[member]):
+            if context.now_ms >= self._show_at_ms.get(member, 0):
                 self._show_at_ms[member] = context.now_ms + SHOW_EVERY_MS
                 wallet.rounds.tell((member,), ShowRevocation(proof))
 

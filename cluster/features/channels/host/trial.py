@@ -13,7 +13,6 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Done, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import TAIL_REVISION
 from curve import SecretScalar
 from lightning.book import MIN_BITS, BookHeader
 from lightning.log.opening import check_first_balances
@@ -91,17 +90,15 @@ def _try(wallet: WalletParts, asked: TryChannel, message: Message) -> Job[None]:
 
 
 def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Proposal]:
-    """Return the proposal, or raise the members' refusal. A member that cannot read the order counts as willing."""
-    wallet, group = hosted.wallet, hosted.wallet.group
-    revisions = map(wallet.context.versions.revision, group.members)
-    members = [member for member, revision in enumerate(revisions) if revision >= TAIL_REVISION]
-    need = group.w - len(set(wallet.members.awake()).difference(members))
+    """Return the proposal, or raise the members' refusal."""
+    wallet = hosted.wallet
+    need = wallet.group.w
     undealt = BookHeader(bytes(32), MIN_BITS, bytes(32), message.header.sender, bytes(64))
     for book in [undealt] if asked.deals else proposals.free_books(wallet, asked.peer):
         proposal = proposals.draft(wallet, hosted.note, book, wallet.members.change_index())
         check_first_balances(proposal)
         order = TryProposal(proposal, message.signed)
-        answers = yield from wallet.rounds.ask(order, Done, need=need, members=members)
+        answers = yield from wallet.rounds.ask(order, Done, need=need)
         if len(answers.good) >= need:
             return proposal
         if (refusal := wallet.rounds.failure(answers, need)).tag != proposals.DEALER_TAG:

@@ -8,7 +8,6 @@ from msgspec import Meta
 
 from cluster.features.channels.protocol.hosts import MAX_NOTES, Appointment, HostChange
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.revisions import older_limit
 from lightning.notes import Address, ChannelNote
 from lightning.values import MAX_MEMBERS, Bytes32, Bytes33, Member, Value
 from lightning.views import ChannelView
@@ -63,6 +62,6 @@ class HostAnswer(Value, frozen=True):
     shown: _Members = ()
     approved: _Members = ()
     node_id: Bytes33 | None = None
-    channels: Annotated[tuple[NotedChannel, ...], Meta(max_length=MAX_NOTES), older_limit(64)] = ()
+    channels: Annotated[tuple[NotedChannel, ...], Meta(max_length=MAX_NOTES)] = ()
     trouble: Refused | None = None
     refused: Refused | None = None

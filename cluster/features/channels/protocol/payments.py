@@ -10,7 +10,6 @@ from msgspec import Meta
 from cluster.features.channels.protocol.accounts import ForwardCursor, ForwardEnd
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.revisions import SINCE_14
 from cluster.protocol.messages.types import SignedMessage
 from lightning.invoices import Hint
 from lightning.log.state import InvoiceLock
@@ -40,7 +39,7 @@ class AskQuote(Value, frozen=True, tag="quote"):
 
     invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
     max_fee_msat: Msat
-    channel: Annotated[Bytes32 | None, SINCE_14] = None
+    channel: Bytes32 | None = None
     """The only channel to use."""
 
 
@@ -48,13 +47,13 @@ FETCH_MS = 30_000
 
 
 class FetchInvoice(Value, frozen=True, tag="fetch"):
-    """Asks a host of revision 9 to send an `invoice_request` (BOLT 12). It answers within `FETCH_MS`."""
+    """Asks the host to send an `invoice_request` (BOLT 12). It answers within `FETCH_MS`."""
 
     request: Annotated[bytes, Meta(max_length=32_768)]
 
 
 class AskNeeds(Value, frozen=True, tag="needs"):
-    """Asks a host of revision 9 which of these invoices only a jammed channel can pay."""
+    """Asks the host which of these invoices only a jammed channel can pay."""
 
     invoices: Annotated[tuple[AskQuote, ...], Meta(max_length=MAX_SCREENED)]
 
@@ -70,7 +69,7 @@ class PayInvoices(Value, frozen=True, tag="pay"):
 
 
 class AskPayments(Value, frozen=True, tag="ask-payments"):
-    """Asks a host of revision 9 for the news of those of these payments that it has stored. It starts none."""
+    """Asks the host for the news of those of these payments that it has stored. It starts none."""
 
     ids: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
 
@@ -83,7 +82,7 @@ class NewInvoice(Value, frozen=True):
     life_s: U32
     note: Annotated[str, Meta(max_length=639)] = ""
     description_hash: Bytes32 | None = None
-    """Replaces the description. A host before revision 9 cannot read it."""
+    """Replaces the description."""
 
 
 class AddInvoices(Value, frozen=True, tag="add-invoices"):
@@ -102,13 +101,13 @@ class UnstoredInvoice(Value, frozen=True):
 
 
 class SignInvoices(Value, frozen=True, tag="sign-invoices"):
-    """Asks a host of revision 9 to sign invoices, and to store only those that are paid."""
+    """Asks the host to sign invoices, and to store only those that are paid."""
 
     invoices: Annotated[tuple[UnstoredInvoice, ...], Meta(max_length=MAX_BATCH)]
 
 
 class AskReceipts(Value, frozen=True, tag="ask-receipts"):
-    """Asks a present or former host of revision 9 for the next of this client's paid unstored invoices."""
+    """Asks a present or former host for the next of this client's paid unstored invoices."""
 
     after: Cursor
 
@@ -133,33 +132,33 @@ class RestoreInvoices(Value, frozen=True, tag="restore-invoices"):
 
 
 class CancelInvoices(Value, frozen=True, tag="cancel-invoices"):
-    """Asks a host of revision 9 to accept no HTLC for these invoices from now on, unless it has accepted some."""
+    """Asks the host to accept no HTLC for these invoices from now on, unless it has accepted some."""
 
     hashes: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
 
 
 class ConfirmBooked(Value, frozen=True, tag="booked"):
-    """Tells a host of revision 9 that the client has stored the final results of these requests and invoices."""
+    """Tells the host that the client has stored the final results of these requests and invoices."""
 
     payments: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
     invoices: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
 
 
 class AskForwards(Value, frozen=True, tag="ask-forwards"):
-    """Asks a present or former host of revision 9 for the next forwards that have ended."""
+    """Asks a present or former host for the next forwards that have ended."""
 
     after: ForwardCursor
 
 
 class AskHint(Value, frozen=True, tag="ask-hint"):
-    """Asks a host of revision 9 for the paths through us to a channel's peer, or only that from `upstream`."""
+    """Asks the host for the paths through us to a channel's peer, or only that from `upstream`."""
 
     channel: Bytes32
     upstream: Bytes32 | None = None
 
 
 class UseHint(Value, frozen=True, tag="use-hint"):
-    """Has a host of revision 9 name a channel in new invoices by these paths or, without any, as its peer says."""
+    """Has the host name a channel in new invoices by these paths or, without any, as its peer says."""
 
     channel: Bytes32
     paths: Paths
@@ -235,7 +234,7 @@ class PaymentNews(Value, frozen=True):
     preimage: Bytes32 | None = None
     trouble: Refused | None = None
     lapsed: Verdicts = ()
-    is_held: Annotated[bool, SINCE_14] = False
+    is_held: bool = False
     """True if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
 
 
@@ -248,10 +247,10 @@ class InvoiceNews(Value, frozen=True):
     received_msat: Msat = 0
     paid_at_ms: U63 = 0
     refused: Refused | None = None
-    is_cancelled: Annotated[bool, SINCE_14] = False
-    lacks_history: Annotated[bool, SINCE_14] = False
+    is_cancelled: bool = False
+    lacks_history: bool = False
     """True if a cancelled invoice is older than the host's records, which therefore miss any earlier payment."""
-    metadata: Annotated[bytes, SINCE_14] = b""
+    metadata: bytes = b""
 
 
 class Quote(Value, frozen=True):
@@ -282,27 +281,25 @@ class News(Value, frozen=True):
     invoices: Annotated[tuple[InvoiceNews, ...], Meta(max_length=MAX_BATCH)] = ()
     quote: Quote | None = None
     refused: Refused | None = None
-    lacks_members: Annotated[bool, SINCE_14] = False
+    lacks_members: bool = False
     """Set beside new invoices if too few members answer. The status then names them."""
-    jammed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS), SINCE_14] = ()
+    jammed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     """Beside `payments` and in the answer to `AskNeeds`, the channels for which the client should request no more."""
-    needs: Annotated[
-        tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED), SINCE_14
-    ] = ()
+    needs: Annotated[tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED)] = ()
     """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
-    refuses_blinded: Annotated[Refused | None, SINCE_14] = None
-    """Set while too few members read blinded invoices and loop outs. They could not even let such a request lapse."""
-    offer_reply: Annotated[bytes, Meta(max_length=65_535), SINCE_14] = b""
+    refuses_blinded: Refused | None = None
+    """Not used. A host of release 14 sets it while members of earlier releases are connected."""
+    offer_reply: Annotated[bytes, Meta(max_length=65_535)] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
-    cursors: Annotated[tuple[Cursor, Cursor] | None, SINCE_14] = None
+    cursors: tuple[Cursor, Cursor] | None = None
     """In answer to `AskReceipts`, the cursor after `invoices` and that of the list's end."""
-    returned: Annotated[Verdicts, SINCE_14] = ()
+    returned: Verdicts = ()
     """In answer to `ShowReturn`, the members' receipts."""
-    unreturned: Annotated[Refused | None, SINCE_14] = None
+    unreturned: Refused | None = None
     """Why the other members gave none."""
-    forwards: Annotated[ForwardPage | None, SINCE_14] = None
-    hint: Annotated[Paths, SINCE_14] = ()
-    forwards_stopped: Annotated[Refused | None, SINCE_14] = None
+    forwards: ForwardPage | None = None
+    hint: Paths = ()
+    forwards_stopped: Refused | None = None
     """Beside `hint`, why members would refuse a forward now."""
 
 

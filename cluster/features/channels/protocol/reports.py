@@ -10,7 +10,6 @@ from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.accounts import ForwardIds
 from cluster.features.channels.protocol.forwards import ForwardTerms
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
-from cluster.features.channels.protocol.revisions import SINCE_14, older_limit
 from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
@@ -64,12 +63,10 @@ class Report(Value, frozen=True):
     feerate: U32 = 0
     change_index: U32 = 0
     wishes: Wishes | None = None
-    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS), older_limit(32)] = ()
-    facts: Annotated[
-        tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS), older_limit(64)
-    ] = ()
-    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS), older_limit(96)] = ()
-    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS), older_limit(32)] = ()
+    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    facts: Annotated[tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS)] = ()
+    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS)] = ()
+    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     trouble: Text = ""
     preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
     """Preimages from the chain, and secrets of the peers' mined commitments, that the log lacks."""
@@ -81,25 +78,25 @@ class Report(Value, frozen=True):
     """The mark of its `Hosting`, for which a coordinator asks when this changes."""
     back: Back | None = None
     """The step that it waits for, after it may have lost records."""
-    relays: Annotated[Annotated[tuple[Relay, ...], Meta(max_length=MAX_CHANNELS)] | None, SINCE_14] = None
+    relays: Annotated[tuple[Relay, ...], Meta(max_length=MAX_CHANNELS)] | None = None
     """What became of the closes that it broadcasts, or None if it has no chain backend."""
-    exit_rate: Annotated[U63, SINCE_14] = 0
+    exit_rate: U63 = 0
     """Its policy's fee rate for exits, in sat per 1,000 vB."""
-    exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS), SINCE_14] = ()
+    exit_coins: Annotated[tuple[Sats, ...], Meta(max_length=MAX_FEE_COINS)] = ()
     """The largest coins that can pay for an exit."""
-    exits_in_time: Annotated[U32, SINCE_14] = MAX_CHANNELS
+    exits_in_time: U32 = MAX_CHANNELS
     """In how many channels the wallet's coins can claim HTLCs that expire together."""
-    dealers: Annotated[Dealers | None, SINCE_14] = None
-    book_bits: Annotated[BookBits, SINCE_14] = OLD_MAX_BITS
-    offer_rule: Annotated[OfferRule | None, SINCE_14] = None
-    forward_terms: Annotated[ForwardTerms | None, SINCE_14] = None
-    missed_forwards: Annotated[ForwardIds, SINCE_14] = ()
+    dealers: Dealers | None = None
+    book_bits: BookBits = OLD_MAX_BITS
+    offer_rule: OfferRule | None = None
+    forward_terms: ForwardTerms | None = None
+    missed_forwards: ForwardIds = ()
     """The forwards whose incoming HTLC the peer has taken back on chain. Only the books use this."""
-    is_low_on_disk: Annotated[bool, SINCE_14] = False
-    knows_rules: Annotated[Verdict | None, SINCE_14] = None
+    is_low_on_disk: bool = False
+    knows_rules: Verdict | None = None
     """Its statement that it knows the newest rules, while the log has older ones."""
-    coordinators: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=8), SINCE_14] = ()
-    """Meanwhile, each coordinator that has greeted it, and whether that knows them too."""
+    coordinators: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=8)] = ()
+    """Meanwhile, each coordinator that has greeted it, with True. Only a host of release 14 reads this."""
 
 
 class Replies(Value, frozen=True):

@@ -17,7 +17,6 @@ from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.reports import BookBits, Dealers
-from cluster.features.channels.protocol.revisions import SINCE_14
 from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
@@ -186,8 +185,8 @@ class HostedChannel(Value, frozen=True):
     funding: tuple[Bytes32, U32] | None = None
     view: ChannelView | None = None
     trouble: Refused | None = None
-    facts: Annotated[ChannelFacts | None, SINCE_14] = None
-    close: Annotated[CloseProgress | None, SINCE_14] = None
+    facts: ChannelFacts | None = None
+    close: CloseProgress | None = None
 
 
 class RefusedForwards(Value, frozen=True):
@@ -217,27 +216,27 @@ class Status(Value, frozen=True):
     book_bytes: U63 = 0
     addresses: SignedAddresses = ()
     refused: Refused | None = None
-    graph_loading: Annotated[Loading | None, SINCE_14] = None
-    settlements: Annotated[tuple[Settlement, ...], Meta(max_length=MAX_SHOWN), SINCE_14] = ()
-    exit_rate: Annotated[U63, SINCE_14] = 0
+    graph_loading: Loading | None = None
+    settlements: Annotated[tuple[Settlement, ...], Meta(max_length=MAX_SHOWN)] = ()
+    exit_rate: U63 = 0
     """The members' fee rate for exits, in sat per 1,000 vB. A host that sends it also takes `TryChannel`."""
-    missing_sats: Annotated[U63, SINCE_14] = 0
+    missing_sats: U63 = 0
     """The coin that the wallet lacks for being paid in all its funded channels, if that is known."""
-    dealers: Annotated[Dealers | None, SINCE_14] = None
+    dealers: Dealers | None = None
     """Whose books enough members accept, if they have said so."""
-    book_bits: Annotated[BookBits | None, SINCE_14] = None
+    book_bits: BookBits | None = None
     """The largest book that enough members accept, if they have said so."""
-    reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS), SINCE_14] = ()
-    low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS), SINCE_14] = ()
+    reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS)] = ()
+    low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS)] = ()
     """The names of the members that report little free disk."""
-    upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED), SINCE_14] = ()
+    upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED)] = ()
     """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
-    acceptance: Annotated[Acceptance | None, SINCE_14] = None
+    acceptance: Acceptance | None = None
     """A host that sends it also takes `AcceptChannels`, `CheckSpace`, `ReserveBook` and a brief `BookPiece`."""
-    receipts_end: Annotated[bytes, Meta(max_length=40), SINCE_14] = b""
+    receipts_end: Annotated[bytes, Meta(max_length=40)] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
-    forwards: Annotated[ForwardAccount | None, SINCE_14] = None
+    forwards: ForwardAccount | None = None
     """Set if the wallet may forward, or has done so."""
-    refused_forwards: Annotated[RefusedForwards | None, SINCE_14] = None
+    refused_forwards: RefusedForwards | None = None
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""

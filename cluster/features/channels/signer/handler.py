@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from functools import partial
 
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.orders import Order, Reply
 from cluster.features.channels.protocol.reports import Replies, Report
-from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
 from cluster.features.channels.signer.backups import backup_items
@@ -25,7 +24,6 @@ from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Identity, Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.tails import TAIL_REVISION
 from cluster.protocol.records.channels import ChannelAddressRecord
 from cluster.protocol.records.clocks import ClockRecord
 from cluster.protocol.records.log import Body
@@ -42,6 +40,7 @@ from cluster.signer.peers.heads import HeadHandler
 from lightning.bolt3.tx import Tx
 from lightning.duties import our_commitment
 from lightning.log.validator import RULES
+from lightning.values import encode
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
 
@@ -67,9 +66,7 @@ class ChannelHandler:
         signing: SigningHandler,
         readers: Collection[bytes],
         records: RecordLog,
-        is_current: Callable[[bytes], bool],
     ) -> None:
-        self._is_current = is_current
         self._roster, self._identity = roster, identity
         self._secrets = ChannelSecrets.of(vault)
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
@@ -208,7 +205,7 @@ class ChannelHandler:
         if member.membership.state.rules >= RULES:
             return report
         greeted = (each.identity for each in self._roster.coordinators if each.identity in self._readers)
-        coordinators = tuple((key, self._is_current(key)) for key in greeted)
+        coordinators = tuple((key, True) for key in greeted)  # a host of release 14 waits for these
         return replace(report, knows_rules=member.knows_rules, coordinators=coordinators)
 
     def is_heartbeat_due(self) -> bool:
@@ -228,7 +225,6 @@ class ChannelHandler:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
-                revision = TAIL_REVISION if self._is_current(coordinator) else 0
-                body = ChannelPayload(encode_for(Replies(report=report), revision))
+                body = ChannelPayload(encode(Replies(report=report)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

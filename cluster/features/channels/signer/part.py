@@ -47,7 +47,6 @@ class ChannelPart(Part):
             node.signing,
             node.routers,
             node.log,
-            node.members.sync.is_current,
         )
         node.channel_duties, node.fellows = handler, handler.fellows
         node.dealing.channels = self._changes = ChannelChanges(node.members.board, handler)

@@ -1,6 +1,6 @@
 """The ready policies of releases 0.6 to 0.13 that have changed since, without their test cases.
 
-Releases 0.12 and 0.13 cannot read today's, so a pairing with such a device still assigns these. They are recognised by
+An air-gapped signer before 0.14 cannot read today's, so a pairing with one still assigns these. They are recognised by
 their exact text, so never edit them.
 """
 

@@ -19,7 +19,6 @@ from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
@@ -31,12 +30,6 @@ __all__ = ["Ask", "InvoiceActs"]
 
 _MAX_DESCRIPTION_CHARS = 150
 """An invoice holds 639 bytes, and a character may take four."""
-
-_TOO_OLD = frozenset({"upgrade-needed", "invalid-field", "unknown-verb"})
-"""How an older first device, node and wallet service refuse a request that they cannot read."""
-
-_PLAIN_ASKS = 30
-"""How many requests then go without `READS_BLINDED`."""
 
 
 class Ask(Protocol):
@@ -54,7 +47,6 @@ class InvoiceActs:
         self.wallets: list[Facts] = []
         self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
         self._confirmed: dict[str, str] = {}
-        self._plain_asks = 0
 
     async def answer(self, act: wallet_acts.AboutInvoices) -> Facts:
         """Answer an act that needs no proof of the owner."""
@@ -94,14 +86,11 @@ class InvoiceActs:
         try:
             found = (await self._ask(name, asked, payloads.SourceQuoted)).found
         except ClusterError as error:
-            if error.code in _TOO_OLD:
-                raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
             if error.code == "invalid-amount":  # its text has the payee's range
                 error.facts = {"field": "amount", "problem": "payee"}
             if error.code == "ambiguous-payee":
                 error.facts = {"field": "to", "problem": "lightning"}
             raise
-        self._plain_asks = 0
         if isinstance(found, payloads.EqualPayment):
             return {"spend": "", "earlier": fields_of(found), "to": source.name}
         source.check_fetched(invoice := self._read(name, found.invoice), asked.amount_msat)
@@ -176,17 +165,7 @@ class InvoiceActs:
     async def _ask_payments(
         self, name: str, wish: payloads.GetLightning | payloads.GetChannelPayment, kind: type[Wanted]
     ) -> Wanted:
-        if self._plain_asks <= 0:
-            try:
-                return await self._ask(
-                    name, READS_BLINDED.put(wish, content=True, readers=[TAIL_REVISION]), kind
-                )
-            except ClusterError as error:
-                if error.code not in _TOO_OLD:
-                    raise
-                self._plain_asks = _PLAIN_ASKS
-        self._plain_asks -= 1
-        return await self._ask(name, wish, kind)
+        return await self._ask(name, READS_BLINDED.put(wish, content=True, readers=[TAIL_REVISION]), kind)
 
     def _wallet_facts(self, name: str, wallet: payloads.LightningWalletShown) -> Facts:
         return {

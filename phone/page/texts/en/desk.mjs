@@ -46,7 +46,7 @@ export default {
   "desk.fault.service-stopped": "Assent is only partly running on this computer",
   "desk.fault.service-stopped.text": "The other devices cannot see the balance or send. A payment from here goes on only while the dashboard runs.",
   "desk.fault.coordinator-too-old": "{first} needs an update",
-  "desk.fault.coordinator-too-old.text": "Your money is safe, but nothing can be sent or approved. Upgrade Assent on {first} and restart it. If you have an open channel, upgrade to 0.13 first.",
+  "desk.fault.coordinator-too-old.text": "Your money is safe, but nothing can be sent or approved. Upgrade Assent on {first} and restart it. While other devices still have a version below 0.14, upgrade them all to 0.14 first.",
   "desk.fault.coordinator-unreachable": "Cannot reach {first}",
   "desk.fault.coordinator-unreachable.text": "Your money is safe, but nothing can be sent or approved. Check that {first} is switched on and runs Assent, and that you are online.",
   "desk.fault.unknown-device": "This device is not let in",

@@ -12,7 +12,6 @@ from cluster.features.channels.protocol.exchange import MAX_OPENINGS, MAX_PREIMA
 from cluster.features.channels.protocol.fair_shares import claims_to_report, in_turn
 from cluster.features.channels.protocol.hosts import MAX_NOTES
 from cluster.features.channels.protocol.reports import Relay, Report
-from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.signer.fellows import MAX_PAYLOAD_BYTES
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.wallets.backup_channels import channel_lines, channels_in, settings_in
@@ -53,7 +52,7 @@ def test_every_item_has_its_turn(count):
     assert {item for turn in (7, 8, 9) for item in in_turn(range(count), 3, turn)} == set(range(count))
 
 
-def test_the_longest_report_and_summary_fit_a_message_and_an_older_reader():
+def test_the_longest_report_and_summary_fit_a_message():
     claims = claims_to_report(STATE, [claim(key, count) for count in (MAX_HTLCS, 1, 1, 1) for key in IDS], 0)
     report = Report(
         2**62,
@@ -76,8 +75,6 @@ def test_the_longest_report_and_summary_fit_a_message_and_an_older_reader():
     )
     for value in (report, summary):
         assert len(data := encode(value)) < MAX_PAYLOAD_BYTES and decode(data, type(value)) == value
-    older = decode(encode_for(report, 8), Report)
-    assert list(map(len, (older.views, older.facts, older.claims, older.exiting))) == [32, 64, 96, 32]
 
 
 def test_the_peers_commitments_leave_room_in_an_entry(monkeypatch):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 from worlds.audited_worlds import audit_of, blamed
-from worlds.older_release import run_older
 from worlds.suppliers import (
     ACME,
     COMPANY,
@@ -327,18 +326,6 @@ def test_a_proposer_has_at_most_8_that_wait_for_consents() -> None:
     world.restart("node2")
     world.settle(6_000)
     assert world.ends(tenth) == PENDING, "those that have their consents do not count at a node that was off"
-
-
-@pytest.mark.parametrize("older", ["coord", "node2"])
-def test_a_machine_of_release_13_is_sent_nothing_about_payees(older: str) -> None:
-    world = SupplierWorld()
-    run_older(world, older, revision=8)
-    world.settle(6_000)
-    world.propose_payee("node0")
-    world.fetch("ann")
-    world.settle(11_000)
-    assert sent_payees(world, older) == 0
-    assert (sent_payees(world) > 0) == (older != "coord")
 
 
 def test_nodes_carry_a_proposal_between_coordinators() -> None:

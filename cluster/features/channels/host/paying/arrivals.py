@@ -11,7 +11,6 @@ from itertools import islice
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
-from cluster.features.channels.host.news import blinded_obstacle
 from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import Pending, trouble
 from cluster.features.channels.host.paying.telling import Teller
@@ -216,7 +215,6 @@ class Arrivals:
                 news.setdefault(pending.client, []).append(lapsed)
             else:
                 pending.ask_at_ms = wallet.context.now_ms + 5 * RESEND_MS
-                obstacle = blinded_obstacle(wallet) if pending.needs_release_14 else None
-                pending.trouble = shown(obstacle or wallet.rounds.failure(answers, wallet.group.w))
+                pending.trouble = shown(wallet.rounds.failure(answers, wallet.group.w))
         for client, told in news.items():
             self._teller.send(client, told)

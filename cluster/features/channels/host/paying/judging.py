@@ -18,7 +18,6 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment, PaymentJudged
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Progress
 from cluster.protocol.messages.closing import WITHDRAWN
-from cluster.protocol.messages.tails import TAIL_REVISION
 from lightning.log.certificates import check_payment_verdict
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
@@ -169,7 +168,7 @@ class Judging:
             self._ledger.stop(pending, reason)
         elif has_room and self._desk.open_job(pending.request, self._wallet.context.turn):
             pending.progress, pending.ask_at_ms = Progress.UNDECIDED, 0
-            pending.trouble = _older_approvers(self._wallet) if pending.needs_release_14 else None
+            pending.trouble = None
             self._teller.note(pending)
             self._wallet.log.wake()
         else:
@@ -186,13 +185,6 @@ class Judging:
         except Refusal as refusal:
             return shown(refusal) if refusal.tag in _UNPAYABLE else None
         return None
-
-
-def _older_approvers(wallet: WalletParts) -> Refused | None:
-    revision, people = wallet.context.versions.revision, wallet.context.roster.people
-    older = ", ".join(person.name for person in people if 0 < revision(person.identity) < TAIL_REVISION)
-    text = f"it is not approved yet, and {older[:200]} can read it only with Assent 0.14 or later"
-    return trouble(UNDECIDED, text) if older else None
 
 
 def why_stopped(wallet: WalletParts, pending: Pending) -> Refused | None:

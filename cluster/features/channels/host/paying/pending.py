@@ -53,11 +53,6 @@ class Pending:
         return self.ordered.invoice
 
     @property
-    def needs_release_14(self) -> bool:
-        """True if older members and approvers cannot read its order."""
-        return bool(self.invoice.is_blinded or self.ordered.loop or self.ordered.channel)
-
-    @property
     def id(self) -> bytes:
         """The id of the request and of the payment."""
         return self.payment.id

@@ -9,7 +9,6 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.news import blinded_obstacle
 from cluster.features.channels.host.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.ability import (
@@ -63,8 +62,6 @@ def wish_of(wallet: WalletParts, asked: AskQuote) -> Wish:
     """Return what routes must do for an invoice. Raise Refusal if it cannot be paid now, whatever the routes."""
     payable = payable_of(wallet, asked.invoice)
     check_unexpired(wallet, payable)
-    if payable.paths and (obstacle := blinded_obstacle(wallet)):
-        raise obstacle
     if not wallet.log.is_working:
         raise wallet.log.obstacle()
     tip = known_tip(wallet)

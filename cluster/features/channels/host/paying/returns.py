@@ -11,10 +11,9 @@ from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.pending import trouble
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
-from cluster.features.channels.protocol.orders import NOT_READY, Judged, Refused
+from cluster.features.channels.protocol.orders import Judged, Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import TAIL_REVISION
 from lightning.values import Refusal
 
 WAIT_MS = 3_000
@@ -23,7 +22,6 @@ WAIT_MS = 3_000
 MAX_PROOFS, PROOF_EVERY_MS = 32, 200
 
 _SILENT = trouble(Trouble.MEMBERS_ASLEEP, "a member is off or not ready; see `assent status` there")
-_OLDER = trouble(NOT_READY, "a member needs Assent 0.14 or later to take the proof")
 
 
 class Returns:
@@ -53,9 +51,6 @@ class Returns:
             return member in takers(wallet.group, proof, [judged.verdict])
 
         def ask(member: int) -> Job[None]:
-            if 0 < wallet.context.versions.revision(wallet.group.members[member]) < TAIL_REVISION:
-                replies[member] = _OLDER
-                return
             answers = yield from wallet.rounds.ask(proof, Judged, need=1, members=[member], is_valid=is_valid)
             replies.update({**answers.refused, **answers.good})
 

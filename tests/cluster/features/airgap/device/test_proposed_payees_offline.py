@@ -7,7 +7,6 @@ from contextlib import closing
 import pytest
 from worlds.air_gapped import SafeWorld
 from worlds.members import MemberWorld
-from worlds.older_release import run_older
 from worlds.seated_phone import SeatedPhone
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, PEOPLE, Proposing
 
@@ -42,16 +41,6 @@ def test_an_air_gapped_signer_asks_its_owner_once_the_online_nodes_have_timed_th
     assert lists_it(world) == bool(yes)
     state = {True: "in-force", False: "cancelled", None: "pending"}[yes]
     assert [node.state for node in world.seen_by("ann", payee_id).nodes] == ["in-force", "in-force", state]
-
-
-def test_a_device_of_release_13_exports_no_proposal_since_it_could_not_import_the_answer() -> None:
-    world = SafeCompany(policy=COMPANY, safe=COMPANY, people=PEOPLE).with_wallet()
-    world.propose_payee("ann")
-    run_older(world, "client", revision=8)
-    world.restart("client")
-    world.run(ms=2_000)
-    world.round_trip()
-    assert world.keepers["node2"].visit.node.policies.payees is None
 
 
 def test_a_phone_asks_its_owner_after_the_cooldown_even_if_they_consented_before(monkeypatch) -> None:

@@ -1,10 +1,10 @@
-"""The host moves a log to version 4 of the rules by itself, and leaves no machine behind."""
+"""The host moves a log to version 4 of the rules by itself, and leaves no member behind."""
 
 import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, OTHER
-from worlds.channels import DAY_MS, Cluster
+from worlds.channels import Cluster
 from worlds.older_release import run_older
 from worlds.paying_host import Payers
 
@@ -30,42 +30,44 @@ def test_a_new_wallet_takes_the_rules_in_its_first_entry_although_a_coordinator_
     assert (status.state.height, status.state.rules, status.upgrade_awaits) == (1, 4, ())
 
 
-@pytest.mark.parametrize("name", ["node2", "client", OTHER])
-def test_an_older_machine_holds_the_upgrade_back_and_payments_go_on(name):
-    world = Payers(rules=3, spare=True)
-    run_older(world, name, revision=8)
-    for each in (name, HOST):
-        world.restart(each)
+def test_a_refused_member_holds_the_upgrade_back_and_payments_go_on():
+    world = Payers(3, 4, rules=3)
+    run_older(world, "node3")
+    for name in ("node3", HOST):
+        world.restart(name)
     world.run(ms=20_000)
     world.allow_upgrade()
-    if name in world.node_names:
-        world.member(name).knows_rules = None
-    assert awaited(world) == (name,)
+    assert awaited(world) == ("node3",)
     assert world.settle_orders(world.ordered())[0].preimage and world.state.rules == 2
     run_older(world)
-    world.restart(name)
+    world.restart("node3")
     world.wait(lambda: world.state.rules == 4)
     assert world.settle_orders(world.ordered())[0].preimage
 
 
-def test_machines_that_were_not_heard_may_be_older_but_a_client_is_remembered():
-    world = Payers(3, 5, rules=3)
-    for name in ("node4", "client"):
-        world.stop(name)
-    world.restart(HOST)
-    world.allow_upgrade()
-    assert awaited(world) == ("node4", OTHER) and world.state.rules == 2
-
-
-def test_removing_devices_that_are_gone_lets_the_upgrade_go_on():
+def test_the_upgrade_waits_for_no_client_or_coordinator_that_is_off():
     world = Changing(3, 4, rules=3).accept()
     world.approve(world.edits(world.newcomer("till", "client")))
-    world.allow_upgrade()
-    assert awaited(world) == (OTHER, "till")
-    removal = world.propose_members("node0", world.edits(removed=(OTHER, "till")))
-    world.vote(removal, "node1", "node2")
-    world.advance(15 * DAY_MS)
-    world.wait(lambda: world.state.rules == 4)
+    world.upgrade()
+    world.exchange()
+
+
+def test_members_name_the_coordinators_for_which_a_host_of_release_14_waits():
+    world = Cluster(rules=3, spare=True)
+    world.run(ms=20_000)
+    named = [dict(report.coordinators) for report in world.hosted().parts.members.reports().values()]
+    assert named == [{world.seats[name].identity.public: True for name in (HOST, OTHER)}] * world.group.n
+
+
+def test_the_greetings_that_release_14_stored_stop_no_start():
+    world = Payers(rules=3)
+    shelf = world.hosted().parts.shelves.add("greeted", dict)
+    upgrader = world.hosted().upgrader
+    upgrader.run = lambda: shelf.open or shelf.put({"revision": 9}, bytes(32), is_open=True)
+    world.wait(lambda: shelf.open)
+    world.restart(HOST)
+    world.upgrade()
+    assert world.settle_orders(world.ordered())[0].preimage
 
 
 def test_replacing_a_lost_member_lets_the_upgrade_go_on():
@@ -94,15 +96,3 @@ def test_a_channel_under_version_1_is_paid_after_the_upgrade():
     world.exchange()
     world.upgrade()
     assert isinstance(world.be_paid(world.invoice(5_000_000))[0], bytes)
-
-
-def test_the_old_members_keep_the_log_until_an_older_newcomer_is_upgraded():
-    world = Changing(3, 4).accept()
-    world.deal("node3")
-    run_older(world, "new", revision=8)
-    world.restart("new")
-    assert awaited(world) == (world.board(HOST).roster.name_of(world.key("new")),) and not world.state.epoch
-    world.exchange()
-    run_older(world)
-    world.restart("new")
-    world.resume()

@@ -6,9 +6,8 @@ from worlds.nested import fresh
 
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
+from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
-from cluster.features.channels.signer.part import channels_of
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
@@ -29,20 +28,6 @@ def test_a_trial_outlasts_a_lost_connection_and_stores_nothing():
     assert [type(message) for message in world.peer.heard] == [wire.OpenChannel, wire.Error]
     assert not world.status().channels and not world.member("node0").judging.decisions.approved
     world.open()
-
-
-def test_older_members_are_not_asked_and_an_older_host_is_not_told(monkeypatch):
-    world, orders = Cluster(rules=3), []
-    parts = world.hosted().parts
-    assert world.status().dealers == (world.seats["client"].identity.public,)
-    world.tamper = lambda member, order, reply: orders.append(order) or reply
-    monkeypatch.setattr(parts.context.versions, "revision", lambda who: 8)
-    for name in world.node_names:
-        channels_of(world.node(name))._is_current = lambda coordinator: False
-    world.run(ms=6_000)
-    assert tried(world) is None and TryProposal not in map(type, orders)
-    assert (parts.members.dealers(), parts.members.missing_sats(1)) == (None, None)
-    assert "170_218sat" in parts.members.coins_advice(1)
 
 
 def test_an_offer_goes_to_the_wallet_that_invited_last(monkeypatch):

@@ -233,11 +233,3 @@ def test_a_host_without_the_book_warns_and_checks_the_secret_once_it_has_it():
     cluster.upload(0)
     cluster.wait(cluster.errors)
     assert len(cluster.informed()) == 3
-
-
-def test_members_of_release_13_get_no_proof_and_the_host_leads_no_exit(monkeypatch):
-    monkeypatch.setattr("cluster.signer.node.node.REVISION", (8).to_bytes(32))
-    cluster = Restored().roll_back()
-    cluster.approve_on_members()
-    cluster.assert_no_exit()
-    assert cluster.errors() and not cluster.informed()

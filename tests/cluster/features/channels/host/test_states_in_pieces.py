@@ -1,7 +1,5 @@
 """Members, coordinators and clients pass on states in pieces, and peers share no limit."""
 
-from contextlib import nullcontext
-
 import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import Unhosted
@@ -116,11 +114,3 @@ def test_an_exit_is_asked_again_if_the_openings_of_other_channels_filled_the_rep
     assert world.hosted().parts.records.notes[world.channel_id].forcing is not None
     world.tamper = None
     assert world.finish().phase is Phase.CLOSED
-
-
-@pytest.mark.parametrize("rules", [3, 4])
-def test_an_older_client_gets_a_whole_state_or_an_error_and_never_no_channels(rules, monkeypatch):
-    world = Cluster(rules=rules).accept()
-    monkeypatch.setattr(type(world.hosted().parts.context.versions), "revision", lambda self, who: 8)
-    with pytest.raises(ValueError, match="upgrade Assent here") if rules == 4 else nullcontext():
-        assert len(world.status().state.channels) == 1

@@ -13,8 +13,6 @@ from worlds.paying_log import FEE_MSAT, MSAT
 
 from cluster.features.channels.protocol.forwards import AskForward, exposure_of
 from cluster.features.channels.protocol.orders import NOT_READY, Judged
-from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.protocol.revisions import encode_for
 from cluster.features.channels.signer.claiming import FRESH_MS
 from cluster.features.channels.signer.disk import Disk
 from cluster.features.channels.signer.member import NOT_THE_HOST
@@ -23,7 +21,6 @@ from lightning.log.state import MAX_FORWARDS
 from lightning.log.steps import StartForward, Unforward
 from lightning.revocation import STATE_OLD
 from lightning.sightings import Sight
-from lightning.values import decode
 from policy.judging import channel_tags as tags
 from tests.cluster.features.channels.signer.test_member_revocations import outdate
 
@@ -98,7 +95,6 @@ def test_a_member_in_trouble_approves_nothing_and_reports_its_terms():
     forward, (first, second, third) = world.start(), world.members
     report = first.report()
     assert (report.forward_terms.rule.least_fee_msat(MSAT), report.forward_terms.stopped) == (7_000, None)
-    assert decode(encode_for(report, 8), Report).forward_terms is None
     assert first.refusal(AskForward(forward.id), OTHER) == NOT_THE_HOST
     first.member.membership.disk = Disk(free_mib=1_000)
     assert world.tag(forward) == NOT_READY

@@ -244,8 +244,3 @@ def test_small_replies_are_not_paced(world):
 def test_a_host_that_has_just_started_waits_for_its_peer(world):
     world.restart(HOST)
     assert fetch(world, Shop(world)).offer_id
-
-
-def test_a_client_that_has_not_greeted_since_a_restart_gets_its_invoice(world, monkeypatch):
-    monkeypatch.setattr(type(world.hosted().parts.context.versions), "revision", lambda self, who: 0)
-    assert fetch(world, Shop(world)).offer_id

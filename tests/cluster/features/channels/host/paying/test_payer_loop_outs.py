@@ -11,11 +11,9 @@ from worlds.paying_host import Payers
 
 from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
 from cluster.features.channels.protocol.payments import PayTrouble
-from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.signer.judge.profiles import Texts
 from lightning.preimages import hash_of
 from policy.judging.channel_tags import LOOP_OPEN, LOOP_RETURNED
-from tests.cluster.features.channels.host.paying.test_payer_older_members import run_13
 
 pytestmark = pytest.mark.slow
 
@@ -115,11 +113,3 @@ def test_a_new_member_lends_only_after_its_policy_forgives():
     allow(world, "new", forgiven_ms=world.now.wall_ms)
     loop_out(world)
     assert debts_at(world, "new").owed_sats == OWED
-
-
-def test_an_older_member_gets_no_proof_and_no_new_field_in_a_plain_order():
-    assert write_order(PaymentOrder("", 0, 0, 0)).endswith(b"last_height\x00")
-    world = Payers(3, 4, rules=3)
-    run_13(world, "node0")
-    took, why = shown(world, ShowReturn(fresh(), b"", b""))
-    assert len(took) == 3 and "0.14" in why.reason and why.reason.endswith("(node0)")
