@@ -1,0 +1,63 @@
+"""Decides when a message may be sent or repeated. All times are on the monotonic clock."""
+
+from __future__ import annotations
+
+FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 2_000, 60_000
+
+SLOWEST_BYTES_PER_S = 50_000
+"""The slowest link for which the pauses allow."""
+
+
+def transfer_ms(size: int) -> int:
+    """Return how long `size` bytes take on the slowest link, rounded down to whole seconds."""
+    return size // SLOWEST_BYTES_PER_S * 1_000
+
+
+class Backoff:
+    """The pause before a message is repeated. It doubles with each try, up to `longest_ms`."""
+
+    __slots__ = ("_first_ms", "_longest_ms", "due_ms", "pause_ms", "sent_ms")
+
+    def __init__(self, first_ms: int = FIRST_PAUSE_MS, longest_ms: int = LONGEST_PAUSE_MS) -> None:
+        self._first_ms = first_ms
+        self._longest_ms = longest_ms
+        self.pause_ms = 0
+        self.due_ms = 0
+        self.sent_ms: int | None = None
+
+    def is_due(self, now_ms: int) -> bool:
+        """Return True if the message was never sent, or its pause is over."""
+        return self.sent_ms is None or now_ms >= self.due_ms
+
+    def sent(self, now_ms: int, size: int = 0) -> None:
+        """Note that a message of `size` bytes was sent, and begin the next pause."""
+        self.pause_ms = min(max(self._first_ms, 2 * self.pause_ms), self._longest_ms)
+        self.sent_ms = now_ms
+        self.due_ms = now_ms + self.pause_ms + transfer_ms(size)
+
+    def reset(self) -> None:
+        """Go back to the first pause, after an answer or a reconnection.
+
+        That pause still counts from the last try, so a peer cannot cause a flood by answering or reconnecting.
+        """
+        self.pause_ms = 0
+        if self.sent_ms is not None:
+            self.due_ms = self.sent_ms + self._first_ms
+
+
+class RateLimit:
+    """Allows `burst` messages at once and then one in `every_ms`. It is for messages that get no answer."""
+
+    __slots__ = ("_every_ms", "_saved_ms", "due_ms")
+
+    def __init__(self, burst: int, every_ms: int) -> None:
+        self._every_ms = every_ms
+        self._saved_ms = (burst - 1) * every_ms
+        self.due_ms = -self._saved_ms
+
+    def take(self, now_ms: int) -> bool:
+        """Count a message and return True, or return False if it must wait until `due_ms`."""
+        if now_ms < self.due_ms:
+            return False
+        self.due_ms = max(self.due_ms, now_ms - self._saved_ms) + self._every_ms
+        return True
