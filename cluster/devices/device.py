@@ -98,6 +98,10 @@ class Device(ABC):
         """Return True if a coordinator has named its release since it started."""
         return self._greetings.has_greeted(coordinator)
 
+    def postpone_failover(self, now: Now) -> None:
+        """Start again to measure how long the current coordinator is silent, since no connection is up yet."""
+        self._turning.turn_to(self.coordinator, now.monotonic_ms)
+
     def start(self, now: Now, entropy: bytes) -> Step:
         """Send `Hello` and any pending queries."""
         turn = self._turn(now, entropy)

@@ -84,6 +84,9 @@ class _Link:
     def connected(self):
         return self.cluster.seats[HOST].machine is not None
 
+    def is_dialling(self):
+        return False
+
     def receive(self):
         arrived, self.inbox[:] = list(self.inbox), []
         return arrived

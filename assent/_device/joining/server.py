@@ -35,7 +35,7 @@ from cluster.protocol.roster.public_part import PublicPart, read_public_part
 
 __all__ = ["serve_pairing", "server_process"]
 
-LINGER_S = 2.0
+LINGER_S = 3.0
 """How long the server keeps answering after an unfinished pairing, so that the other devices learn how it ended."""
 
 

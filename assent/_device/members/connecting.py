@@ -21,7 +21,7 @@ from cluster.protocol.members.carrying import is_awaited
 
 __all__ = ["connect_coordinator"]
 
-CONNECT_S = 15.0
+CONNECT_S = 25.0
 
 
 def connect_coordinator(

@@ -39,7 +39,7 @@ from cluster.protocol.members.holders import LIMIT
 
 __all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster", "offered"]
 
-FIRST_REPLY_S = 20.0
+FIRST_REPLY_S = 30.0
 ONION_S = 120.0
 
 

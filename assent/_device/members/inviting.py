@@ -46,6 +46,10 @@ __all__ = ["Host", "Inviting", "phone_gateway"]
 
 CONNECT_S = 10.0
 ONION_CONNECT_S = 120.0
+
+SLOW_CONNECT_S = 30.0
+"""The extra time for a coordinator that is there. It refuses the line until the invitation has reached it."""
+
 ASK_AGAIN_S = 3.0
 
 STORED_S = 15.0
@@ -234,7 +238,7 @@ class Inviting:
         seed.wipe()
         with closing(NodeEndpoint(entry.endpoint, entry.transport, secret, socks=socks)) as connection:
             deadline = time.monotonic() + (IDLE_S if is_onion(entry.endpoint) else ASK_AGAIN_S)
-            while not connection.connected() and time.monotonic() < deadline:
+            while connection.is_dialling() or (not connection.connected() and time.monotonic() < deadline):
                 time.sleep(0.02)
             connection.send(encode(invite), UNSIGNED)
             time.sleep(0.2)  # closing drops what is unsent
@@ -255,7 +259,9 @@ def _keeping_open(line: Line, ask: Callable[[], None]) -> Callable[[], None]:
 
 def _connects(line: Line, entry: CoordinatorEntry, keep_open: Callable[[], None]) -> bool:
     deadline = time.monotonic() + (ONION_CONNECT_S if is_onion(entry.endpoint) else CONNECT_S)
-    while not line.has_connected and time.monotonic() < deadline:
+    while not line.has_connected and time.monotonic() < deadline + (
+        SLOW_CONNECT_S if line.may_connect() else 0
+    ):
         keep_open()
         time.sleep(0.05)
     return line.has_connected

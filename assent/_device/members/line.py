@@ -13,6 +13,7 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.io.transport import NodeEndpoint
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.pairing import PairingConnection, PairingListener
+from cluster.io.transport.polling import Polling
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.unsigned import UNSIGNED, Relayed, read_unsigned
 
@@ -20,7 +21,7 @@ __all__ = ["Line", "calling", "listening", "relayed"]
 
 POLL_S = 0.2
 REPLY_S = 2.0
-LAST_MESSAGE_S = 5.0
+LAST_MESSAGE_S = 8.0
 
 Exchange = Callable[[bytes], bytes | None]
 """Sends this side's message, and returns the other side's, or None if no reply came."""
@@ -33,6 +34,8 @@ class Line:
         self.outgoing, self.incoming = outgoing, b""
         self.has_connected = False
         self.is_refused: Callable[[], bool] = lambda: False
+        self.may_connect: Callable[[], bool] = lambda: False
+        """Returns False once an attempt to connect has found nothing at the address."""
         self._exchange, self._delivered = exchange, b""
         self._heard_at_s = time.monotonic()
         self._stop = threading.Event()
@@ -76,15 +79,22 @@ def relayed(
 ) -> Iterator[Line]:
     """Yield a line through the coordinator at `endpoint`, which knows an invitation with the key `secret_key`."""
     state = LinkState.CONNECTING
+    is_dialling = True
+    polling = Polling()
+    sent = outgoing
 
     def exchange(message: bytes) -> bytes | None:
-        nonlocal state
+        nonlocal state, is_dialling, sent
+        is_dialling = connection.is_dialling()
         state, deadline = connection.state, time.monotonic() + REPLY_S
-        if state is LinkState.CONNECTED:
-            connection.send(encode(Relayed(message)), UNSIGNED)
         while state is LinkState.CONNECTED and time.monotonic() < deadline:
+            # A changed message goes at once, because the line takes the next reply as its receipt.
+            if polling.take_turn(connection.handshakes, time.monotonic()) or message != sent:
+                connection.send(encode(Relayed(message)), UNSIGNED)
+                sent = message
             for frame in reversed(connection.receive()):
                 if isinstance(reply := read_unsigned(frame.letter, frame.signature), Relayed):
+                    polling.note_reply()
                     return reply.message
             time.sleep(0.02)
         return None
@@ -94,6 +104,7 @@ def relayed(
         closing(Line(exchange, outgoing)) as line,
     ):
         line.is_refused = lambda: state is LinkState.REFUSED
+        line.may_connect = lambda: is_dialling or state is not LinkState.CONNECTING
         yield line
 
 

@@ -1,9 +1,9 @@
-"""Limits the number of open connections from unauthenticated peers.
+"""Limits the number of open connections from unauthenticated peers, and closes connections that stay silent.
 
-libzmq gives each new connection about 20 kB and three seconds to authenticate, and does not limit their number.
+libzmq gives each new connection about 20 kB and 15 seconds to authenticate, and does not limit their number.
 Thousands of them would exhaust memory or the descriptors that known peers need. Over the limit, the source
-address with the most connections loses its oldest one. An honest handshake takes milliseconds and rarely shares
-an address with a flood.
+address with the most connections loses its oldest one. A handshake on a slow link takes seconds, so a few
+connections from an address that a known peer has used are not counted against that address.
 """
 
 from __future__ import annotations
@@ -23,6 +23,16 @@ __all__ = ["MAX_UNAUTHENTICATED", "Admission", "Waiting", "shut_down_connection"
 MAX_UNAUTHENTICATED = 256
 """The maximum number of open connections on which no known peer has sent a message yet."""
 
+SPARED_CONNECTIONS = 8
+"""How many unauthenticated connections are not counted against an address that a known peer has used."""
+
+SPARED_ADDRESSES = 256
+
+SWEEP_EVERY_S = 60.0
+
+SILENT_SWEEPS = 5
+"""A connection is closed after this many sweeps without input. TCP cannot see past a proxy such as Tor."""
+
 _WATCHED = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_MONITOR_STOPPED
 _EVENT = struct.Struct("=Hi")
 
@@ -30,11 +40,12 @@ _EVENT = struct.Struct("=Hi")
 class Waiting:
     """The unauthenticated connections, indexed by descriptor and by source address in order of arrival."""
 
-    __slots__ = ("_address_of", "_by_address")
+    __slots__ = ("_address_of", "_by_address", "_spared")
 
     def __init__(self) -> None:
         self._address_of: dict[int, str] = {}
         self._by_address: dict[str, dict[int, None]] = {}
+        self._spared: dict[str, int] = {}
 
     def __len__(self) -> int:
         return len(self._address_of)
@@ -54,14 +65,27 @@ class Waiting:
         if not self._by_address[address]:
             del self._by_address[address]
 
+    def authenticate(self, descriptor: int) -> None:
+        """Stop tracking a known peer's connection, and spare the next ones from its address."""
+        if (address := self._address_of.get(descriptor)) is None:
+            return
+        self.discard(descriptor)
+        self._spared.pop(address, None)
+        self._spared[address] = SPARED_CONNECTIONS
+        if len(self._spared) > SPARED_ADDRESSES:
+            del self._spared[next(iter(self._spared))]
+
     def surplus(self) -> int | None:
         """Pick a connection to drop if too many are unauthenticated: the busiest address's oldest. Else return None."""
         if len(self._address_of) <= MAX_UNAUTHENTICATED:
             return None
-        busiest = max(self._by_address.values(), key=len)
-        oldest = next(iter(busiest))
+        busiest = max(self._by_address, key=self._counted)
+        oldest = next(iter(self._by_address[busiest]))
         self.discard(oldest)
         return oldest
+
+    def _counted(self, address: str) -> int:
+        return len(self._by_address[address]) - self._spared.get(address, 0)
 
 
 class Admission:
@@ -74,6 +98,8 @@ class Admission:
         self.turned_away = 0
         self._lock = threading.Lock()
         self._waiting = Waiting()
+        self._silent_sweeps: dict[int, int] = {}
+        self._sweep_at_s = 0.0
         address = f"inproc://{name}"
         watched.monitor(address, _WATCHED)
         self._events = context.socket(zmq.PAIR)
@@ -90,9 +116,22 @@ class Admission:
             return len(self._waiting)
 
     def know(self, descriptor: int) -> None:
-        """Count a connection as authenticated, so that it is never dropped to admit new ones."""
+        """Note input from a known peer. Its connection is then never dropped to admit new ones."""
         with self._lock:
-            self._waiting.discard(descriptor)
+            self._waiting.authenticate(descriptor)
+            if descriptor in self._silent_sweeps:
+                self._silent_sweeps[descriptor] = 0
+
+    def close_silent(self, now_s: float) -> None:
+        """Close the connections for which `know` has long not been called. Call this after reading the socket."""
+        if now_s < self._sweep_at_s:
+            return
+        self._sweep_at_s = now_s + SWEEP_EVERY_S
+        with self._lock:
+            for descriptor in self._silent_sweeps:
+                self._silent_sweeps[descriptor] += 1
+                if self._silent_sweeps[descriptor] == SILENT_SWEEPS:
+                    shut_down_connection(descriptor)
 
     def join(self) -> None:
         """Wait for the thread, which exits when the context is terminated."""
@@ -113,7 +152,9 @@ class Admission:
         with self._lock:
             if address is None:
                 self._waiting.discard(descriptor)
+                self._silent_sweeps.pop(descriptor, None)
             else:
+                self._silent_sweeps[descriptor] = 0
                 self._waiting.add(descriptor, address)
             surplus = self._waiting.surplus()
         if surplus is not None:

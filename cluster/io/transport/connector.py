@@ -2,63 +2,35 @@
 
 from __future__ import annotations
 
-import secrets
-import sys
 import time
 from collections.abc import Callable
-from enum import Enum
+from contextlib import suppress
 
 import zmq
-from nacl.bindings import crypto_scalarmult_base
 
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
-from cluster.io.transport.frames import Frame, check_size, join_frames, split_frames
+from cluster.io.transport.dialer import Dialer, LinkState
+from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, join_frames, split_frames
 from cluster.io.transport.messages import send_message, take_message
-from cluster.io.transport.profile import (
-    READS_ONE_FRAME,
-    check_endpoint,
-    check_libzmq,
-    is_onion,
-    prepare_connecting,
-)
+from cluster.io.transport.profile import READS_ONE_FRAME
 
 __all__ = ["LinkState", "NodeEndpoint"]
 
 RECEIVE_AT_ONCE = 256
 """The maximum number of messages per `receive` call, so that a flood cannot starve the caller's other work."""
 
-REFUSED_BACKOFF_S = (1.0, 30.0)
-"""The initial and maximum delay before reconnecting after the coordinator rejected our key."""
+CHECK_EVERY_S = 15.0
+"""The interval between checks of a connection. It gets a probe unless it has carried something in each direction."""
 
-STUCK_AFTER_S = 15.0
-"""The idle time after which an unconnected socket is rebuilt. After some errors libzmq silently stops reconnecting."""
+SILENT_CHECKS = 3
+"""The connection is replaced after this many checks in a row without input. TCP cannot see past a proxy such as Tor.
 
-ONION_STUCK_AFTER_S = 90.0
-"""The idle time after which an unconnected socket to an onion service is rebuilt. Tor may need a minute to find one."""
-
-_EVENTS = (
-    zmq.EVENT_CONNECT_DELAYED
-    | zmq.EVENT_CONNECT_RETRIED
-    | zmq.EVENT_CONNECTED
-    | zmq.EVENT_DISCONNECTED
-    | zmq.EVENT_CLOSED
-    | zmq.EVENT_HANDSHAKE_SUCCEEDED
-    | zmq.EVENT_HANDSHAKE_FAILED_AUTH
-    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
-    | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
-)
-_DOWN = frozenset({zmq.EVENT_DISCONNECTED, zmq.EVENT_CLOSED})
+The first probe thus has two intervals, which is more than the largest message takes. Checks are counted instead of
+seconds, so that the time in which this process was busy or suspended is not held against the peer.
+"""
 
 
-class LinkState(Enum):
-    """The state of a connection."""
-
-    CONNECTING = "connecting"
-    CONNECTED = "connected"
-    REFUSED = "refused"
-
-
-class NodeEndpoint:
+class NodeEndpoint(Dialer):
     """A self-reconnecting connection to one coordinator, which must prove that it has the expected public key."""
 
     def __init__(
@@ -85,41 +57,10 @@ class NodeEndpoint:
             ConfigError: the endpoint is malformed, or libzmq is too old.
             ValueError: a key is not 32 bytes.
         """
-        check_libzmq()
-        if len(server_key) != 32 or len(secret_key) != 32:
-            raise ValueError("transport keys must be 32 bytes")
-        self._endpoint = check_endpoint(endpoint)
-        self._socks = socks
-        self._stuck_after_s = ONION_STUCK_AFTER_S if is_onion(endpoint) else STUCK_AFTER_S
-        self._server_key = server_key
-        self._secret_key = secret_key
-        self._public_key = crypto_scalarmult_base(secret_key)
-        self._clock = clock
+        super().__init__(endpoint, server_key, secret_key, socks, clock)
         self._buckets = PeerBuckets(allowance, clock())
-        self.dropped = self.handshakes = 0
-        self._refusals = 0
-        self._as_one = False
-        self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-        self._open()
-
-    @property
-    def peer(self) -> bytes:
-        """The public key that the coordinator uses to encrypt and authenticate its connections."""
-        return self._server_key
-
-    @property
-    def state(self) -> LinkState:
-        """The current state of the connection."""
-        self._watch()
-        return self._state
-
-    def connected(self) -> bool:
-        """Return True if the handshake is complete and the connection is up."""
-        return self.state is LinkState.CONNECTED
-
-    def pollables(self) -> tuple[zmq.Socket[bytes], ...]:
-        """Return the sockets to poll for reading. Reconnecting may replace them, so call this before each poll."""
-        return (self._socket, self._monitor)
+        self.dropped = 0
+        self._forget_connection()
 
     def receive(self) -> list[Frame]:
         """Return the received messages without blocking. Malformed and over-limit ones are counted in `dropped`."""
@@ -129,12 +70,15 @@ class NodeEndpoint:
             parts = take_message(self._socket)
             if not parts:
                 break
+            self._has_received = True
             is_allowed = self._buckets.admit(sum(map(len, parts)), self._clock())
             if is_allowed and (frame := split_frames(self._server_key, parts)) is not None:
                 frames.append(frame)
                 self._as_one = self._as_one or _reads_one_frame(parts[0])
-            else:
+            elif not is_probe(parts):
                 self.dropped += 1
+        if self._state is LinkState.CONNECTED and self._clock() >= self._check_at:
+            self._check_silence()
         return frames
 
     def send(self, letter: bytes, signature: bytes) -> bool:
@@ -149,66 +93,31 @@ class NodeEndpoint:
             send_message(self._socket, *join_frames(letter, signature, as_one=self._as_one))
         except zmq.Again:
             return False
+        self._has_sent = True
         return True
 
-    def close(self) -> None:
-        """Close the connection. Safe to call twice."""
-        if not self._context.closed:
-            self._close_sockets()
-            self._context.destroy(linger=0)
+    def _check_silence(self) -> None:
+        self._silent_checks = 0 if self._has_received else self._silent_checks + 1
+        if self._silent_checks >= SILENT_CHECKS:
+            self._rebuild()
+        elif not (self._has_received and self._has_sent):
+            with suppress(zmq.Again):
+                send_message(self._socket, PROBE)
+        self._begin_interval()
 
-    def _open(self) -> None:
-        self._socket: zmq.Socket[bytes] = self._context.socket(zmq.DEALER)
-        prepare_connecting(self._socket, self._endpoint, self._socks)
-        self._socket.setsockopt(zmq.CURVE_SERVERKEY, self._server_key)
-        self._socket.setsockopt(zmq.CURVE_SECRETKEY, self._secret_key)
-        self._socket.setsockopt(zmq.CURVE_PUBLICKEY, self._public_key)
-        self._monitor: zmq.Socket[bytes] = self._socket.get_monitor_socket(_EVENTS)
-        self._state = LinkState.CONNECTING
-        self._rebuild_at = self._clock() + self._stuck_after_s
-        self._socket.connect(self._endpoint)
-
-    def _close_sockets(self) -> None:
-        self._socket.disable_monitor()
-        self._monitor.close(0)
-        self._socket.close(0)
-
-    def _watch(self) -> None:
-        """Update the connection state from ZeroMQ's events. Recreate the socket if it stays refused or unconnected."""
-        for _ in range(RECEIVE_AT_ONCE):
-            message = take_message(self._monitor)
-            if not message:
-                break
-            # A zmq_socket_monitor event starts with 16 bits in native byte order. pyzmq's parser would import
-            # asyncio.
-            self._handle_event(int.from_bytes(message[0].bytes[:2], sys.byteorder))
-        if self._state is not LinkState.CONNECTED and self._clock() >= self._rebuild_at:
-            self._close_sockets()
-            self._open()
+    def _begin_interval(self) -> None:
+        self._has_received = self._has_sent = False
+        self._check_at = self._clock() + CHECK_EVERY_S
 
     def _handle_event(self, event: int) -> None:
+        self._forget_connection()
+        super()._handle_event(event)
+
+    def _forget_connection(self) -> None:
         # The listener may return as another release. With IMMEDIATE, libzmq discards what the previous one sent.
         self._as_one = False
-        if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-            # A ZAP 400 is final for this socket: libzmq does not reconnect.
-            self._state = LinkState.REFUSED
-            self._rebuild_at = self._clock() + self._backoff()
-            self._refusals += 1
-            return
-        if self._state is LinkState.REFUSED:
-            return
-        if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            self._state = LinkState.CONNECTED
-            self._refusals = 0
-            self.handshakes += 1
-        elif event in _DOWN:
-            self._state = LinkState.CONNECTING
-        self._rebuild_at = self._clock() + self._stuck_after_s
-
-    def _backoff(self) -> float:
-        first, most = REFUSED_BACKOFF_S
-        longest = min(most, first * float(1 << min(self._refusals, 10)))
-        return longest * (0.5 + secrets.randbelow(1000) / 2000)
+        self._silent_checks = 0
+        self._begin_interval()
 
 
 def _reads_one_frame(part: zmq.Frame) -> bool:

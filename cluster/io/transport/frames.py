@@ -18,6 +18,9 @@ MAX_LETTER_BYTES = MAX_FRAME_BYTES - 1024
 It leaves space for the signature and CURVE's overhead, since libzmq silently disconnects on a large frame.
 """
 
+PROBE = b"?"
+"""A frame that a listener sends back, to show that the connection works. Revision 9 drops it as malformed."""
+
 
 class Oversize(ValueError):
     """A message is too large to send, or its signature is not 64 bytes."""
@@ -55,6 +58,11 @@ def split_frames(peer: bytes, parts: list[zmq.Frame]) -> Frame | None:
     else:
         return None
     return Frame(peer, letter, signature) if fits(len(letter), len(signature)) else None
+
+
+def is_probe(parts: list[zmq.Frame]) -> bool:
+    """Return True if the received frames are a probe, or the reply to one."""
+    return len(parts) == 1 and len(parts[0]) == len(PROBE) and parts[0].bytes == PROBE
 
 
 def fits(message_bytes: int, signature_bytes: int) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -15,7 +16,7 @@ from cluster.errors import ConfigError
 from cluster.io.transport.admission import Admission, shut_down_connection
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.io.transport.connector import RECEIVE_AT_ONCE
-from cluster.io.transport.frames import Frame, check_size, join_frames, split_frames
+from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, join_frames, split_frames
 from cluster.io.transport.messages import send_message, take_message
 from cluster.io.transport.profile import (
     ROUTER_OPTIONS,
@@ -160,6 +161,7 @@ class CoordinatorEndpoint:
             frame = self._admit(parts)
             if frame is not None:
                 frames.append(frame)
+        self._admission.close_silent(self._clock())
         return frames
 
     def send(self, peer: bytes, letter: bytes, signature: bytes, *, to_all: bool = False) -> bool:
@@ -215,11 +217,16 @@ class CoordinatorEndpoint:
             if buckets.floods:
                 self._bar_flooder(peer, int(parts[-1].get(zmq.SRCFD)))
             return None
+        self._admission.know(int(parts[-1].get(zmq.SRCFD)))
+        if is_probe(parts[1:]):
+            with suppress(zmq.ZMQError):  # the connection has closed, or has enough on its way
+                send_message(self._socket, parts[0].bytes, PROBE)
+            return None
         frame = split_frames(peer, parts[1:])
         if frame is None:
             self.counters.malformed += 1
             return None
-        self._store_route(peer, _Route(parts[0].bytes, len(parts) == 2), parts[-1])
+        self._store_route(peer, _Route(parts[0].bytes, len(parts) == 2))
         self.counters.received += 1
         return frame
 
@@ -233,11 +240,10 @@ class CoordinatorEndpoint:
             self._disconnected.add(descriptor)
             shut_down_connection(descriptor)
 
-    def _store_route(self, peer: bytes, route: _Route, part: zmq.Frame) -> None:
+    def _store_route(self, peer: bytes, route: _Route) -> None:
         routes = self._routes.setdefault(peer, [])
         if routes[:1] == [route]:
             return
-        self._admission.know(int(part.get(zmq.SRCFD)))
         routes[:] = [route, *(other for other in routes if other.routing_id != route.routing_id)]
         del routes[ROUTES_PER_SHARED_KEY if peer in self._shared else ROUTES_PER_PEER :]
 

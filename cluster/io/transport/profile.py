@@ -18,6 +18,9 @@ __all__ = [
     "ANY_PORT",
     "COMMON_OPTIONS",
     "DEALER_OPTIONS",
+    "DIAL_S",
+    "KEEPALIVE_OPTIONS",
+    "LARGEST_MESSAGE_S",
     "MAX_FRAME_BYTES",
     "NOT_READABLE",
     "READS_ONE_FRAME",
@@ -39,6 +42,12 @@ MIN_LIBZMQ_VERSION = (4, 3, 5)
 MAX_FRAME_BYTES = 1024 * 1024
 """The maximum size of a frame on the wire."""
 
+LARGEST_MESSAGE_S = 25.0
+"""The time for the largest frame and its reply on the slowest supported link: 50 kB/s, with a round trip of 2 s."""
+
+DIAL_S = 15.0
+"""The time allowed for making a connection, which takes about five round trips."""
+
 ZAP_DOMAIN = b"assent"
 """The ZAP domain. An empty domain would disable authentication."""
 
@@ -47,23 +56,28 @@ READS_ONE_FRAME = "assent/one-frame"
 
 Options = Mapping[zmq.SocketOption, int | bytes]
 
-COMMON_OPTIONS: Options = {
-    zmq.SocketOption.MAXMSGSIZE: MAX_FRAME_BYTES,
-    zmq.SocketOption.SNDHWM: 64,
-    zmq.SocketOption.RCVHWM: 64,
-    zmq.SocketOption.LINGER: 0,
-    zmq.SocketOption.HANDSHAKE_IVL: 15_000,
+KEEPALIVE_OPTIONS: Options = {
     zmq.SocketOption.TCP_KEEPALIVE: 1,
     zmq.SocketOption.TCP_KEEPALIVE_IDLE: 10,
     zmq.SocketOption.TCP_KEEPALIVE_INTVL: 5,
     zmq.SocketOption.TCP_KEEPALIVE_CNT: 4,
     zmq.SocketOption.TCP_MAXRT: 30_000,
 }
-"""Options for both sides: bounded frames and queues, no lingering, and TCP's own detection of a dead peer.
+"""TCP's own detection of a dead peer. libzmq accepts these options everywhere, and skips those that a system lacks."""
 
-ZeroMQ's heartbeats must stay off. With a full receive queue they abort the process (libzmq issue 4364), and they
-cut off a message that takes long to arrive. libzmq accepts the TCP options everywhere, and skips those that a
-system lacks.
+COMMON_OPTIONS: Options = {
+    zmq.SocketOption.MAXMSGSIZE: MAX_FRAME_BYTES,
+    zmq.SocketOption.SNDHWM: 64,
+    zmq.SocketOption.RCVHWM: 32_768,
+    zmq.SocketOption.LINGER: 0,
+    zmq.SocketOption.HANDSHAKE_IVL: int(1000 * DIAL_S),
+    **KEEPALIVE_OPTIONS,
+}
+"""Options for both sides: bounded frames and queues, and no lingering.
+
+ZeroMQ's heartbeats must stay off. They cut off a message that takes long to arrive, and abort the process if a
+connection breaks while its receive queue is full (libzmq issue 4364). So does libzmq's reply to a heartbeat, and
+revision 9 sends them. The receive queue therefore holds all that a peer's rate limit allows in a minute.
 """
 
 ROUTER_OPTIONS: Options = {

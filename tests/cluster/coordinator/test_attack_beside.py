@@ -452,6 +452,9 @@ class Connected(NodeEndpoint):
     def connected(self) -> bool:
         return True
 
+    def is_dialling(self) -> bool:
+        return False
+
 
 class Scripted(Connected):
     """A connection with a slow handshake."""

@@ -17,6 +17,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.io.transport import NodeEndpoint, is_onion
 from cluster.io.transport.connector import LinkState
+from cluster.io.transport.polling import Polling
+from cluster.io.transport.profile import LARGEST_MESSAGE_S
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.step import Now, Step
@@ -60,17 +62,19 @@ class Carrier:
         self.inventory: frozenset[Held] | None = None
         """What the coordinator holds, or None until it has replied."""
         self._endpoint = NodeEndpoint(address.endpoint, address.key, secret_key, socks=socks)
-        self._asked_at_s = 0.0
+        self._polling = Polling(ASK_EVERY_S)
 
     def poll(self) -> list[Offer]:
         """Send what the coordinator lacks if that is due, and return the unverified items of its replies."""
         offers = []
         for frame in self._endpoint.receive():
             if isinstance(reply := read_unsigned(frame.letter, frame.signature), Carried):
+                self._polling.note_reply()
                 self.inventory = frozenset(reply.members.inventory)
                 offers.append(Offer(reply.members.links, reply.members.statements))
-        if time.monotonic() - self._asked_at_s >= ASK_EVERY_S and self._endpoint.connected():
-            self._asked_at_s = time.monotonic()
+        if self._endpoint.connected() and self._polling.take_turn(
+            self._endpoint.handshakes, time.monotonic()
+        ):
             self._endpoint.send(
                 encode(Carried(members_for(self._board, self.inventory, is_caller=True))), UNSIGNED
             )
@@ -80,7 +84,7 @@ class Carrier:
         """Exchange items until neither side gains any, or the coordinator is silent or refuses this device."""
         patience_s = ONION_REPLY_S if is_onion(self.address.endpoint) else REPLY_S
         deadline, before = time.monotonic() + patience_s, None
-        while time.monotonic() < deadline and self._endpoint.state is not LinkState.REFUSED:
+        while self._may_answer(deadline):
             for offer in self.poll():
                 accept(self._board, offer, time.time_ns() // 1_000_000, store)
                 if before == (self._board.version, self.inventory):
@@ -89,6 +93,11 @@ class Carrier:
                     deadline = time.monotonic() + patience_s
                 before = (self._board.version, self.inventory)
             time.sleep(0.02)
+
+    def _may_answer(self, deadline: float) -> bool:
+        if self._endpoint.connected() or self._endpoint.is_dialling():
+            deadline += LARGEST_MESSAGE_S
+        return time.monotonic() < deadline and self._endpoint.state is not LinkState.REFUSED
 
     @property
     def is_connected(self) -> bool:

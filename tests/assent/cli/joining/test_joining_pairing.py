@@ -120,7 +120,7 @@ def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(
 
 def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch):
     """Otherwise a device killed just after the last approval would keep connecting to an unreachable address."""
-    monkeypatch.setattr("assent._device.joining.driver.NOTIFY_S", 0.1)
+    monkeypatch.setattr("cluster.io.transport.pairing.LARGEST_MESSAGE_S", 0.1)
     progress, port = approved(phone), free_port()
     corrected = Invitation(f"127.0.0.1:{port}", Invitation.read(progress.invitation).secret)
     progress = replace(progress, accepted=True, invitation=str(corrected))

@@ -116,5 +116,5 @@ def test_without_a_setting_it_is_tor_itself_and_behind_it_only_this_machine() ->
     with zmq.Context() as context, context.socket(zmq.DEALER) as socket:  # it makes no outgoing connections
         prepare_connecting(socket, ONION)
         assert socket.getsockopt_string(zmq.SOCKS_PROXY).rstrip("\0") == TOR
-        assert socket.getsockopt(zmq.HANDSHAKE_IVL) > 3_000
+        assert socket.getsockopt(zmq.HANDSHAKE_IVL) > 15_000
     assert listening_at(ONION) == "tcp://127.0.0.1:7711"

@@ -26,7 +26,7 @@ from cluster.io.transport import (
     Oversize,
     check_endpoint,
     check_libzmq,
-    connector,
+    dialer,
     listener,
     profile,
 )
@@ -161,7 +161,7 @@ def test_unknown_key_is_refused(net: Net) -> None:
 
 
 def test_a_refused_node_comes_back_once_it_is_allowed(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connector, "REFUSED_BACKOFF_S", (0.02, 0.02))
+    monkeypatch.setattr(dialer, "REFUSED_BACKOFF_S", (0.02, 0.02))
     coordinator = net.coordinator()
     stranger = net.node(coordinator.address, STRANGER)
     until(lambda: stranger.state is LinkState.REFUSED)
@@ -423,7 +423,7 @@ def test_an_oversize_frame_ends_only_that_connection(net: Net) -> None:
 
 
 def test_a_node_that_libzmq_gave_up_is_rebuilt(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connector, "STUCK_AFTER_S", 0.05)
+    monkeypatch.setattr(dialer, "STUCK_AFTER_S", 0.05)
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
@@ -454,7 +454,10 @@ def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.Monke
     coordinator = net.coordinator(allowance=Allowance(0.001, 10, 1e12, 1e12))
     now_s = 1.0
     monkeypatch.setattr(coordinator._allowed, "_clock", lambda: now_s)
-    loud, quiet = net.raw(coordinator.address, RECONNECT_IVL=1), net.node(coordinator.address, PHONE)
+    loud, quiet = (
+        net.raw(coordinator.address, RECONNECT_IVL=1, HANDSHAKE_IVL=3_000),
+        net.node(coordinator.address, PHONE),
+    )
     until(quiet.connected)
 
     def flooded() -> bool:
@@ -477,7 +480,8 @@ def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.Monke
     assert not coordinator._allowed.is_put_off(public_of(HOME))
 
 
-def test_who_is_put_off_comes_back_by_itself(net: Net) -> None:
+def test_who_is_put_off_comes_back_by_itself(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(DEALER_OPTIONS, zmq.HANDSHAKE_IVL, 3_000)  # a barred peer waits for this timeout
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
@@ -638,7 +642,7 @@ def test_every_option_is_in_force(net: Net) -> None:
     wanted = {
         "MAXMSGSIZE": 1 << 20,
         "SNDHWM": 64,
-        "RCVHWM": 64,
+        "RCVHWM": 32_768,
         "LINGER": 0,
         "HANDSHAKE_IVL": 15_000,
         "TCP_KEEPALIVE": 1,
