@@ -8,6 +8,9 @@ from chain.headed import double_sha256
 from chain.source import ChainFault, ChainTx, Disagreement, MerkleProof, NoEvidence, NotTaken, Source, Tip
 from taproot import OutPoint
 
+_MOST_OFFERS = 20
+"""A server among the backends takes a round trip for each transaction."""
+
 
 def _merged(versions: Sequence[Sequence[ChainTx]], are_whole: Sequence[bool]) -> tuple[ChainTx, ...]:
     """Merge the transaction lists that different backends returned for one block.
@@ -165,6 +168,16 @@ class CrossChecked:
         """Rebroadcast quickly through every backend, with the same result as `send`."""
         self._through_all(lambda source: source.offer(raw))
 
+    @property
+    def offers_at_once(self) -> int:
+        """More than one if any backend gains by that."""
+        return min(_MOST_OFFERS, max(source.offers_at_once for source in self._sources))
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions to every backend, and judge each one as `send` does."""
+        results = [source.offer_many(raws) for source in self._sources]
+        return [self._common_fault(list(filter(None, faults))) for faults in zip(*results, strict=True)]
+
     def offer_package(self, parent: bytes, child: bytes) -> None:
         """Offer a package to every backend, with the same result as `send`."""
         self._through_all(lambda source: source.offer_package(parent, child))
@@ -176,11 +189,16 @@ class CrossChecked:
                 broadcast(source)
             except ChainFault as fault:
                 faults.append(fault)
-        if len(faults) == len(self._sources):
-            if all(isinstance(fault, NotTaken) for fault in faults):
-                raise faults[0]
-            was_handed_over = any(isinstance(fault, NoEvidence | NotTaken) for fault in faults)
-            raise (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))
+        if (common := self._common_fault(faults)) is not None:
+            raise common
+
+    def _common_fault(self, faults: Sequence[ChainFault]) -> ChainFault | None:
+        if len(faults) < len(self._sources):
+            return None
+        if all(isinstance(fault, NotTaken) for fault in faults):
+            return faults[0]
+        was_handed_over = any(isinstance(fault, NoEvidence | NotTaken) for fault in faults)
+        return (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))
 
     def rate(self) -> float:
         """Return the first backend's fee rate estimate (sat/vB)."""

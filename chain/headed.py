@@ -97,6 +97,8 @@ class Server(HeaderBackend, ABC):
     It downloads the server's block headers and verifies their proof of work.
     """
 
+    offers_at_once = 1
+
     def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
         super().__init__(file, network, reporter)
         self.where = where
@@ -122,6 +124,20 @@ class Server(HeaderBackend, ABC):
     def offer(self, raw: bytes) -> None:
         """Rebroadcast a transaction. A server answers at once, so this is the same as `send`."""
         self.send(raw)
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions one by one. Stop if the server fails, because each further one could time out too."""
+        faults: list[ChainFault | None] = []
+        for raw in raws:
+            try:
+                self.offer(raw)
+            except NotTaken as fault:
+                faults.append(fault)
+            except ChainFault as fault:
+                return [*faults, fault, *(ChainFault(str(fault)) for _ in raws[len(faults) + 1 :])]
+            else:
+                faults.append(None)
+        return faults
 
     def _catch_up(
         self, fetch_height: Callable[[], int], fetch_headers: Callable[[int, int], Sequence[bytes]]

@@ -73,6 +73,7 @@ class Nodes(HeaderBackend):
     """A `chain.source.Source` backed by Bitcoin nodes over P2P."""
 
     checks_witnesses = True
+    offers_at_once = 100
     scanner = "p2p"
     """The same for all peers, because `hash_at` changes if other peers have other filters."""
 
@@ -357,11 +358,19 @@ class Nodes(HeaderBackend):
 
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction; see `chain.broadcast`."""
-        broadcast(raw, self._peers.addresses(), self._connect_with_relay, self._reporter)
+        [fault] = broadcast([raw], self._peers.addresses(), self._connect_with_relay, self._reporter)
+        if fault is not None:
+            raise fault
 
     def offer(self, raw: bytes) -> None:
         """Rebroadcast a transaction to the peers that lack it, and wait briefly for evidence."""
-        broadcast(raw, self._peers.addresses(), self._connect_with_relay, SILENT, is_repeat=True)
+        [fault] = self.offer_many([raw])
+        if fault is not None:
+            raise fault
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions over one connection to each peer, and wait once for the evidence of all."""
+        return broadcast(raws, self._peers.addresses(), self._connect_with_relay, SILENT, is_repeat=True)
 
     def _connect_with_relay(self, address: Address) -> PeerConnection:
         return PeerConnection(*address, self._network, relay=True, connector=self._connector)

@@ -212,6 +212,16 @@ class Source(Protocol):
         A P2P peer is sent the transaction only if it lacks it, and gets about two seconds to show evidence.
         """
 
+    @property
+    def offers_at_once(self) -> int:
+        """How many transactions `offer_many` should get, so that it takes not much longer than one `offer`."""
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions in order, and return for each what `offer` would raise, or None. This raises nothing.
+
+        A plain ChainFault means that the backend has not received that transaction.
+        """
+
     def offer_package(self, parent: bytes, child: bytes) -> None:
         """Broadcast a transaction with a child that pays for it. Only Bitcoin Core's RPC can; others raise NotTaken."""
 

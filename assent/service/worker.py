@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from enum import Enum, auto
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from assent._client.holdings import freshness
@@ -31,6 +32,7 @@ from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.signer import ServiceSigner
 from assent.service.suspended import SuspendedDevices
+from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Network
 
@@ -46,8 +48,13 @@ _LONGEST_RETRY_S = 600.0
 _LOAD_ALL_EVERY_S = 60.0
 """How often all payments are loaded if neither a block nor an unusual record has made that necessary."""
 
-_MOST_STEPS, _MOST_ROUND_S = 100, 1.0
-"""The limits of one round, which holds its payments' locks. A broadcast can wait seconds for the network."""
+_MOST_REQUESTS, _MOST_BROADCASTS = 50, 100
+"""The limits of one round, which holds its payments' locks. With two, neither backlog stops the other."""
+
+_MOST_ROUND_S = 1.0
+"""How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
+
+_URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 
 _QUIET_TRIES = 3
 """How often a step may fail for an ordinary reason before that is reported.
@@ -281,50 +288,81 @@ class WalletWorker:
                 yield _Step(_Action.BROADCAST, payment, signed)
 
     def _rank(self, step: _Step) -> tuple[bool, bool, int]:
-        """Put broadcasts last, as only they wait for the network, and among those the repeated ones."""
-        is_broadcast = step.action is _Action.BROADCAST
-        return is_broadcast, is_broadcast and step.attempt.was_offered, self._retry_of(step).tries
+        """Put first what races another spender or has a channel's deadline, and then what was never sent."""
+        payment, attempt = step.payment, step.attempt
+        is_urgent = payment.record.kind in _URGENT or payment.is_funding or not attempt.pays
+        is_repeat = attempt.was_offered or attempt.request is not None
+        return not is_urgent, is_repeat, self._retry_of(step).tries
 
     def _retry_of(self, step: _Step) -> Retry:
         return self._retries.setdefault((step.action, step.attempt.number), Retry(_LONGEST_RETRY_S))
 
     def _lock(self, locks: ExitStack, steps: Sequence[_Step]) -> set[bytes]:
         locked = set[bytes]()
-        for step in steps:
-            if len(locked) < _MOST_STEPS and self._wallet.locks.take(step.payment.id):
-                locks.callback(self._wallet.locks.release, step.payment.id)
-                locked.add(step.payment.id)
+        for group, most in zip(_split(steps), (_MOST_REQUESTS, _MOST_BROADCASTS), strict=True):
+            free = filter(self._wallet.locks.take, (step.payment.id for step in group))
+            for payment_id in islice(free, most):
+                locks.callback(self._wallet.locks.release, payment_id)
+                locked.add(payment_id)
         return locked
 
     def _take_all(self, steps: Sequence[_Step]) -> bool:
-        broadcaster = Broadcaster(self._wallet, patient=False, loaded=(self._version, self._state))
+        requests, broadcasts = _split(steps)
         end = time.monotonic() + _MOST_ROUND_S
-        for step in steps:
-            self._take(step, broadcaster)
+        for step in requests:
+            self._request(step)
             if step.action is _Action.REDRAFT or time.monotonic() > end:
                 break  # a redraft has sent a request that this round's state lacks
+        self._broadcast(broadcasts)  # last, because only this waits for the network
         return bool(steps)
 
-    def _take(self, step: _Step, broadcaster: Broadcaster) -> None:
-        retry, is_broadcast = self._retry_of(step), step.action is _Action.BROADCAST
+    def _request(self, step: _Step) -> None:
         try:
             if step.action is _Action.REDRAFT:
                 look_at_other_clients(self._client, self._wallet)
                 self._driver.seek_signature(step.payment.id)
-            elif is_broadcast:
-                with self._wallet.ledger.limited_to(Extent.ACTIVE):
-                    broadcaster.broadcast(step.payment.id, self._state)
+                self._postpone(step)
             else:
-                self._driver.request(self._state, step.payment)
+                self._driver.request(self._state, step.payment)  # it is due again only when there is news
         except Exception as error:
+            self._postpone(step, error)
+
+    def _broadcast(self, steps: Sequence[_Step]) -> None:
+        broadcaster = Broadcaster(self._wallet, patient=False, loaded=(self._version, self._state))
+        left = {step.payment: step for step in steps}
+        try:
+            with self._wallet.ledger.limited_to(Extent.ACTIVE):
+                for payment, failure in broadcaster.broadcast_many(self._state, list(left), _MOST_ROUND_S):
+                    self._postpone(left.pop(payment), failure)
+        except Exception as error:
+            if len(steps) == 1:
+                self._postpone(steps[0], error)
+            else:
+                self._wallet.progress(ServiceTrouble.of("broadcasts", error))
+                self._broadcast_singly(list(left.values()))
+
+    def _broadcast_singly(self, steps: Sequence[_Step]) -> None:
+        """Find the payment that has caused an unexpected error, so that it does not keep the others back."""
+        end = time.monotonic() + _MOST_ROUND_S
+        for step in steps:
+            self._broadcast([step])
+            if time.monotonic() > end:
+                break
+
+    def _postpone(self, step: _Step, error: Exception | None = None) -> None:
+        retry = self._retry_of(step)
+        if error is not None:
             trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
-            is_ordinary = is_broadcast or trouble.code == "earlier-attempt-pending"
+            is_ordinary = step.action is _Action.BROADCAST or trouble.code == "earlier-attempt-pending"
             if not is_ordinary or retry.tries >= _QUIET_TRIES:
                 retry.report(self._wallet.progress, trouble)
-        else:
-            if step.action is _Action.REQUEST:
-                return  # it is due again only when there is news
         retry.postpone()
+
+
+def _split(steps: Sequence[_Step]) -> tuple[list[_Step], list[_Step]]:
+    """Return the steps that lead to a request, and the broadcasts."""
+    broadcasts = [step for step in steps if step.action is _Action.BROADCAST]
+    return [step for step in steps if step.action is not _Action.BROADCAST], broadcasts
 
 
 def _needs_following(state: PaymentState, payment: Payment) -> bool:

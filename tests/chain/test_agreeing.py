@@ -6,6 +6,7 @@ import pytest
 from worlds.paper_chain import PaperChain
 
 from chain.agreeing import CrossChecked
+from chain.headed import Server
 from chain.source import ChainFault, NoEvidence, NotTaken
 
 SCRIPT = b"\x51\x20" + b"\x07" * 32
@@ -35,6 +36,8 @@ def test_a_server_that_lists_the_whole_block_cannot_replace_verified_witnesses(o
 
 
 class Failing:
+    offer, offer_many = Server.offer, Server.offer_many
+
     def __init__(self, fault):
         self.fault = fault
 
@@ -57,3 +60,11 @@ def test_a_broadcast_needs_evidence_from_one_and_a_rejection_needs_all(faults, r
         CrossChecked([Failing(fault) for fault in faults]).send(b"")
     assert type(raised.value) is result
     CrossChecked([Failing(faults[0]), Failing(None)]).send(b"")
+    [fault] = CrossChecked([Failing(fault) for fault in faults]).offer_many([b""])
+    assert type(fault) is result
+    assert CrossChecked([Failing(faults[0]), Failing(None)]).offer_many([b"a", b"b"]) == [None, None]
+
+
+@pytest.mark.parametrize(("first", "second"), [(NotTaken, NotTaken), (NoEvidence, ChainFault)])
+def test_a_server_gets_further_transactions_after_a_rejection_but_not_after_a_failure(first, second):
+    assert list(map(type, Failing(first).offer_many([b"a", b"b"]))) == [first, second]

@@ -296,3 +296,45 @@ def test_a_peer_that_serves_the_transaction_at_once_does_not_keep_it_from_the_ot
         slow.answers["tx"] = lambda raw: threading.Event().wait(0.3) or ()
         nodes.send(RAW)
         assert TX.id in slow.accepted
+
+
+MANY = [Tx(2, 0, [TxIn(OutPoint(b"\x02" * 32, vout))], TX.vout) for vout in range(5)]
+MANY_RAW = [tx.serialize(include_witness=True) for tx in MANY]
+
+
+def test_transactions_reach_each_peer_in_order_over_one_connection(tmp_path):
+    with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
+        one.trickle_s = 0.1
+        assert nodes.offer_many(MANY_RAW) == [None] * 5
+        assert one.mempool == other.mempool == [tx.id for tx in MANY]
+        assert one.relay_connections == other.relay_connections == 1
+
+
+@pytest.mark.slow
+def test_each_of_many_transactions_is_judged_alone(tmp_path):
+    replies = {
+        MANY_RAW[1]: [Reject("tx", 0x10, "bad input", MANY[1].id)],
+        MANY_RAW[3]: [Reject("tx", 0x10, "about another", TX.id)],
+    }
+    sent = set()
+    with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
+        peer.accepted[MANY[0].id] = MANY[0]
+        peer.answers["tx"] = lambda raw: sent.add(raw) or replies.get(raw, ())
+        faults = nodes.offer_many(MANY_RAW)
+    assert [fault and type(fault) for fault in faults] == [None, NotTaken, None, NoEvidence, None]
+    assert sent == set(MANY_RAW[1:])
+
+
+def test_a_peer_that_hangs_up_leaves_in_doubt_only_what_it_has_not_shown(tmp_path):
+    with CorePeer(FEW) as peer, connect(tmp_path, peer) as nodes:
+        peer.trickle_s = 0
+        nodes.offer(MANY_RAW[0])
+        manner = peer._manner
+
+        def hanging_up(state, command, payload):
+            if command == "tx":
+                raise HangUp
+            return manner(state, command, payload)
+
+        peer._manner = hanging_up
+        assert [fault and type(fault) for fault in nodes.offer_many(MANY_RAW[:2])] == [None, NoEvidence]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator, Mapping, Sequence
 
-from chain.source import ChainTx, Tip
+from chain.source import ChainFault, ChainTx, Tip
 from taproot import OutPoint
 
 
@@ -15,6 +15,7 @@ class PaperChain:
     first = stored_from = 0
     scanner = "paper"
     checks_witnesses = False
+    offers_at_once = 100
 
     def __init__(self, seed: int = 0) -> None:
         self.draw = random.Random(seed)
@@ -74,6 +75,16 @@ class PaperChain:
 
     def offer(self, raw: bytes) -> None:
         self.send(raw)
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        return [self._fault_of(raw) for raw in raws]
+
+    def _fault_of(self, raw: bytes) -> ChainFault | None:
+        try:
+            self.offer(raw)
+        except ChainFault as fault:
+            return fault
+        return None
 
     def rate(self) -> float:
         return 0.0

@@ -171,4 +171,5 @@ class PaperPeer:
         blocks = [one for one in wanted if one.type_code == InventoryType.MSG_WITNESS_BLOCK]
         found = [BlockPayload(self.blocks[self._at(one.hash)], True, check_validity=False) for one in blocks]
         found += [TxPayload(self.accepted[one.hash], True) for one in wanted if one.hash in self.accepted]
-        return found or (NotFound(wanted),)
+        missing = [item for item in wanted if item not in blocks and item.hash not in self.accepted]
+        return [*found, NotFound(missing)] if missing else found

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 
 from assent._client.events import Broadcast
 from assent._client.payment_state.ledger import Ledger
@@ -15,7 +16,7 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
 from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet, backend_unreachable
-from chain.source import ChainFault, NoEvidence, NotTaken
+from chain.source import ChainFault, NoEvidence, NotTaken, Source
 from cluster.errors import ChainError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
@@ -30,12 +31,16 @@ _MAX_FAILURES = 3
 """After so many failed broadcasts, each of which may take half a minute, a paying command leaves the rest for later."""
 
 
+_Signed = tuple[Payment, Attempt]
+
+
 class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
 
-    With `force`, send even what the same backend has accepted since the last block. Without `patient`, wait only
-    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`. `loaded` is a
-    refreshed state with the `state_version` from before it was loaded, and saves loading another.
+    With `force`, send even what the same backend has accepted since the last block. Without `patient`, send many
+    transactions together and wait only briefly for evidence. `reported` has the txids for which this round has
+    reported a `Broadcast`. `loaded` is a refreshed state with the `state_version` from before it was loaded, and saves
+    loading another.
     """
 
     def __init__(
@@ -54,25 +59,41 @@ class Broadcaster:
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
         """Broadcast every open payment, except those with the ids `skip` and those that another process is driving."""
         wallet, state = self._wallet, self._ledger.state()
-        deadline = time.monotonic() + _QUICK_S
-        for payment in state.holders():
-            attempt = state.to_broadcast(payment)
-            failures = sum(error is not None for error in self._results.values())
-            if wallet.source is None or (
-                failures >= _MAX_FAILURES if self._patient else time.monotonic() > deadline
-            ):
-                return
-            if attempt is None or payment.id in skip or not self._is_due(attempt):
-                continue
-            if wallet.locks.is_driven_elsewhere(payment.id):
-                continue
+        due = [
+            payment
+            for payment, _ in self._due(state, list(state.holders()))
+            if payment.id not in skip and not wallet.locks.is_driven_elsewhere(payment.id)
+        ]
+        for payment, error in self.broadcast_many(state, due, _QUICK_S):
+            if error is not None:
+                wallet.progress(BroadcastFailed(payment.short_id, str(error)))
+
+    def broadcast_many(
+        self, state: PaymentState, payments: Sequence[Payment], limit_s: float
+    ) -> Iterator[tuple[Payment, ChainError | None]]:
+        """Broadcast payments, and yield each one that was tried, with the error that `broadcast` would raise.
+
+        No more are sent once the backend is lost, or after `limit_s`. A patient round ends after a few failures.
+        """
+        due = self._due(state, payments)
+        deadline = time.monotonic() + limit_s
+        for position, (payment, attempt) in enumerate(due):
+            if attempt.txid not in self._results:
+                source = self._wallet.source
+                if source is None or (position and self._is_over(deadline)):
+                    continue
+                if not self._patient:
+                    group = dict(islice(self._ready(state, due[position:]), source.offers_at_once))
+                    self._send_together(group, is_own=False)
             try:
                 self._with_parents(state, payment, attempt, is_own=False)
             except ChainError as error:
-                wallet.progress(BroadcastFailed(payment.short_id, str(error)))
+                yield payment, error
+            else:
+                yield payment, None
 
-    def broadcast(self, payment_id: bytes, state: PaymentState | None = None) -> None:
-        """Broadcast a payment's signed attempt, if it has one. `state` may be outdated, and saves loading one.
+    def broadcast(self, payment_id: bytes) -> None:
+        """Broadcast a payment's signed attempt, if it has one.
 
         If the very first broadcast is rejected, the attempt is stopped. That is safe even if the backend lied, because
         a retry conflicts with it.
@@ -80,7 +101,7 @@ class Broadcaster:
         Raises:
             ChainError: the attempt can still be mined, but there is no evidence that the network has it.
         """
-        state = state or self._ledger.state(payment_id)
+        state = self._ledger.state(payment_id)
         payment = state.payments[payment_id]
         if (attempt := state.to_broadcast(payment)) is not None and self._is_due(attempt):
             self._with_parents(state, payment, attempt, is_own=True)
@@ -88,9 +109,36 @@ class Broadcaster:
     def _is_due(self, attempt: Attempt) -> bool:
         return self._force or not attempt.has_evidence or attempt.checked != self._wallet.backend_and_tip
 
+    def _due(self, state: PaymentState, payments: Sequence[Payment]) -> list[_Signed]:
+        signed = ((payment, state.to_broadcast(payment)) for payment in payments)
+        return [(payment, attempt) for payment, attempt in signed if attempt and self._is_due(attempt)]
+
+    def _is_over(self, deadline: float) -> bool:
+        if self._patient:
+            return sum(error is not None for error in self._results.values()) >= _MAX_FAILURES
+        return time.monotonic() > deadline
+
+    def _ready(self, state: PaymentState, due: Sequence[_Signed]) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the txid and the payment's id of each attempt or ancestor that can be sent now, parents first.
+
+        One without evidence waits for its parents' results, because a rejection as an orphan would stop its payment.
+        """
+        listed = set[bytes]()
+        for _, newest in due:
+            is_in_doubt = False
+            for txid in (*_ancestors(state, newest), newest.txid):
+                owner, attempt = state.owner(txid), state.attempt(txid)
+                if txid in listed or txid in self._results:
+                    is_in_doubt |= txid in listed or self._results[txid] is not None
+                elif owner is None or attempt is None or (is_in_doubt and not attempt.has_evidence):
+                    break
+                elif self._is_due(attempt):
+                    is_in_doubt = True
+                    listed.add(txid)
+                    yield txid, owner.id
+
     def _with_parents(self, state: PaymentState, payment: Payment, attempt: Attempt, *, is_own: bool) -> None:
-        ancestors = state.graph.pending(attempt.txid) - {attempt.txid}
-        for txid in sorted(ancestors, key=lambda txid: len(state.graph.pending(txid))):
+        for txid in _ancestors(state, attempt):
             owner, parent = state.owner(txid), state.attempt(txid)
             if owner is None or parent is None:
                 self._send_deposit(txid)
@@ -116,23 +164,52 @@ class Broadcaster:
 
     def _send(self, payment_id: bytes, txid: bytes, *, is_own: bool) -> ChainError | None:
         if txid not in self._results:
-            attempt = self._begin(payment_id, txid)
-            self._results[txid] = (
-                None if attempt is None else self._submit(payment_id, attempt, is_own=is_own)
-            )
+            self._send_together({txid: payment_id}, is_own=is_own)
         return self._results[txid]
 
-    def _begin(self, payment_id: bytes, txid: bytes) -> Attempt | None:
-        """Return the attempt if it must still be sent. The client's lock orders this against a concurrent stop."""
+    def _send_together(self, owners: Mapping[bytes, bytes], *, is_own: bool) -> None:
+        """Send attempts, given as their payments' ids by txid, and put the result of each in `_results`."""
+        attempts = self._begin(owners) if owners else []
+        self._results |= dict.fromkeys(owners)
+        if not attempts:
+            return
+        if (source := self._wallet.source) is None:
+            error = backend_unreachable(self._wallet.trouble)
+            self._results |= {attempt.txid: self._unreachable(attempt, error) for attempt in attempts}
+            return
+        faults = dict(zip(attempts, self._submit(source, attempts, is_own=is_own), strict=True))
+        self._store_results(faults)
+        unaccepted: dict[Attempt, ChainFault] = {}
+        for attempt, fault in faults.items():
+            if isinstance(fault, NotTaken | NoEvidence):
+                unaccepted[attempt] = fault
+            elif fault is not None:
+                self._results[attempt.txid] = self._unreachable(attempt, fault)
+            elif not attempt.has_evidence:
+                self._report(owners[attempt.txid], attempt)
+        if unaccepted:
+            self._wallet.sync()  # a new block may have a transaction, or a conflicting one
+            self._judge(owners, unaccepted)
+
+    def _begin(self, owners: Mapping[bytes, bytes]) -> list[Attempt]:
+        """Return the attempts that must still be sent. The client's lock orders this against a concurrent stop."""
+        attempts: list[Attempt] = []
+        new: list[bytes] = []
         with self._ledger.locked():
-            state = self._current_state(payment_id)
-            attempt = state.to_broadcast(state.payments[payment_id])
-            if attempt is None or attempt.txid != txid or not self._is_due(attempt):
-                return None
-            if not attempt.was_offered and state.graph.is_current:
-                # Store first: from here on the transaction may be on the network, even if this process dies.
-                self._ledger.index.store_offered(txid, was_offered=True)
-            return attempt if state.graph.is_current or self._wallet.source is None else None
+            for txid, payment_id in owners.items():
+                state = self._current_state(payment_id)
+                attempt = state.to_broadcast(state.payments[payment_id])
+                if attempt is None or attempt.txid != txid or not self._is_due(attempt):
+                    continue
+                if state.graph.is_current or self._wallet.source is None:
+                    attempts.append(attempt)
+                if state.graph.is_current and not attempt.was_offered:
+                    new.append(txid)
+            # Store first: from here on the transactions may be on the network, even if this process dies.
+            with self._ledger.book.writing():
+                for txid in new:
+                    self._ledger.index.store_offered(txid, was_offered=True)
+        return attempts
 
     def _current_state(self, payment_id: bytes) -> PaymentState:
         """Return a state that is current for this payment. Load all payments only if the records or the chain changed.
@@ -152,49 +229,64 @@ class Broadcaster:
         self._refreshed = version, refresh(ledger, payment_id)
         return self._refreshed[1]
 
-    def _submit(self, payment_id: bytes, attempt: Attempt, *, is_own: bool) -> ChainError | None:
-        wallet, source = self._wallet, self._wallet.source
-        if source is None:
-            return self._unreachable(attempt, backend_unreachable(wallet.trouble))
+    def _submit(
+        self, source: Source, attempts: Sequence[Attempt], *, is_own: bool
+    ) -> list[ChainFault | None]:
+        if not self._patient:
+            return source.offer_many([attempt.raw for attempt in attempts])
+        [attempt] = attempts
         # Another payment that already lacked evidence must not hold up every command for half a minute.
-        is_patient = self._patient and (is_own or attempt.has_evidence or not attempt.was_offered)
-        send: Callable[[bytes], None] = source.send if is_patient else source.offer
+        send = source.send if is_own or attempt.has_evidence or not attempt.was_offered else source.offer
         try:
             send(attempt.raw)
-        except (NotTaken, NoEvidence) as fault:
-            return self._not_accepted(payment_id, attempt, fault)
-        except ChainFault as fault:  # no backend received it
-            self._ledger.index.store_offered(attempt.txid, was_offered=attempt.was_offered)
-            return self._unreachable(attempt, fault)
-        self._ledger.index.store_evidence(attempt.txid, wallet.backend_and_tip, has_evidence=True)
-        if not attempt.has_evidence:
-            payment = self._ledger.index.load(payment_id)
-            if payment is not None and payment.record.kind is PaymentKind.RESCUE:
-                forget_evicted(self._ledger, attempt.inputs)
-            self.reported.add(attempt.txid)
-            wallet.progress(Broadcast(shown_txid(attempt.txid)))
-        return None
+        except ChainFault as fault:
+            return [fault]
+        return [None]
 
-    def _not_accepted(self, payment_id: bytes, attempt: Attempt, fault: ChainFault) -> ChainError | None:
+    def _store_results(self, faults: Mapping[Attempt, ChainFault | None]) -> None:
+        index = self._ledger.index
+        with self._ledger.book.writing():
+            for attempt, fault in faults.items():
+                if fault is None or isinstance(fault, NotTaken | NoEvidence):
+                    index.store_evidence(
+                        attempt.txid, self._wallet.backend_and_tip, has_evidence=fault is None
+                    )
+                else:  # no backend received it
+                    index.store_offered(attempt.txid, was_offered=attempt.was_offered)
+
+    def _report(self, payment_id: bytes, attempt: Attempt) -> None:
+        payment = self._ledger.index.load(payment_id)
+        if payment is not None and payment.record.kind is PaymentKind.RESCUE:
+            forget_evicted(self._ledger, attempt.inputs)
+        self.reported.add(attempt.txid)
+        self._wallet.progress(Broadcast(shown_txid(attempt.txid)))
+
+    def _judge(self, owners: Mapping[bytes, bytes], faults: Mapping[Attempt, ChainFault]) -> None:
+        """Stop each attempt whose very first broadcast was rejected, and note an error for those that are in doubt."""
         ledger = self._ledger
-        ledger.index.store_evidence(attempt.txid, self._wallet.backend_and_tip, has_evidence=False)
-        self._wallet.sync()  # a new block may have the transaction, or a conflicting one
+        stops: list[StopRecord] = []
         with ledger.locked():
-            state = ledger.state(payment_id)
-            payment = state.payments[payment_id]
-            current = state.best(payment)
-            if current is None or current.txid != attempt.txid or current.has_evidence:
-                return None
-            # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere,
-            # or a funding, whose coins the members let nothing else spend.
-            is_kept = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
-            if isinstance(fault, NotTaken) and not attempt.was_offered and not is_kept:
-                detail = str(fault)[:MAX_NOTE_CHARS]
-                ledger.append(
-                    [StopRecord(state.now_ms, payment_id, attempt.txid, StopReason.REJECTED, detail)]
-                )
+            state = ledger.state(*owners.values())
+            for attempt, fault in faults.items():
+                payment = state.payments[owners[attempt.txid]]
+                current = state.best(payment)
+                if current is None or current.txid != attempt.txid or current.has_evidence:
+                    continue
+                # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere,
+                # or a funding, whose coins the members let nothing else spend.
+                is_kept = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
+                if isinstance(fault, NotTaken) and not attempt.was_offered and not is_kept:
+                    detail = str(fault)[:MAX_NOTE_CHARS]
+                    stops.append(
+                        StopRecord(state.now_ms, payment.id, attempt.txid, StopReason.REJECTED, detail)
+                    )
+                else:
+                    self._results[attempt.txid] = self._not_accepted(attempt, fault)
+            if stops:
+                ledger.append(stops)
                 refresh(ledger)
-                return None
+
+    def _not_accepted(self, attempt: Attempt, fault: ChainFault) -> ChainError:
         if attempt.was_broadcast:
             return self._uncertain(attempt, "was sent earlier, but may no longer be on the network", fault)
         return self._uncertain(attempt, "is signed, but may not have reached the network", fault)
@@ -216,6 +308,12 @@ class Broadcaster:
             f"{shown_txid(attempt.txid)} {status}: {fault}. It can still be mined, so do not pay another way; {advice}",
             code="broadcast-uncertain",
         )
+
+
+def _ancestors(state: PaymentState, attempt: Attempt) -> list[bytes]:
+    """Return the txids of an attempt's unconfirmed ancestors, parents first."""
+    ancestors = state.graph.pending(attempt.txid) - {attempt.txid}
+    return sorted(ancestors, key=lambda txid: len(state.graph.pending(txid)))
 
 
 def forget_evicted(ledger: Ledger, inputs: frozenset[OutPoint]) -> None:
