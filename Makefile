@@ -83,11 +83,10 @@ tiers: $(READY)
 	@PYTHONPATH=tests $(PY) -m tiers.comparing
 
 COMMIT_2 := 875a154
-COMMIT_11 := 1de9ff70
-COMMIT_12 := 536eaf96
 COMMIT_13 := 84655901
+COMMIT_14 := 23eea9fa
 
-releases: $(foreach number,11 12 13 2,build/releases/$(number)/ready)
+releases: $(foreach number,13 14 2,build/releases/$(number)/ready)
 
 build/releases/%/ready:
 	@rm -rf $(@D) && mkdir -p $(@D) && git archive $(COMMIT_$*) | tar -x -C $(@D)

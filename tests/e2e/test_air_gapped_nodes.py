@@ -171,7 +171,7 @@ def test_a_lost_node_is_replaced_by_an_air_gapped_one_with_the_air_gapped_spares
     carrier.until(lambda: carrier.stage() == "done")
 
 
-@pytest.mark.parametrize("number", [release(13), release(12)])
+@pytest.mark.parametrize("number", [release(14), release(13)])
 def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, number):
     def old_signer():
         words = ("offline", "sign", carrier.there, "--out", carrier.back)

@@ -1,4 +1,4 @@
-"""Real earlier releases beside this one: 12 and 13 take part in everything, and 11 is refused and named."""
+"""Real earlier releases beside this one: 14 takes part in everything, and 13 is refused and named."""
 
 import re
 import subprocess
@@ -64,9 +64,9 @@ def is_named(cluster, old, *, at):
     return eventually(look, lambda: screens[-1], pause_s=0.5)
 
 
-@needs_release(11)
-def test_a_node_of_release_11_is_refused_and_named_until_it_is_upgraded(made_by):
-    cluster = made_by(11)
+@needs_release(13)
+def test_a_node_of_release_13_is_refused_and_named_until_it_is_upgraded(made_by):
+    cluster = made_by(13)
     cluster.upgrade(COORDINATOR, "home", "office", CLIENT)
     assert is_named(cluster, "shop", at=COORDINATOR) and is_named(cluster, "shop", at=CLIENT)
     sign(cluster, "by the others").need()
@@ -76,9 +76,9 @@ def test_a_node_of_release_11_is_refused_and_named_until_it_is_upgraded(made_by)
     eventually(lambda: not members(cluster, "home")["older_nodes"])
 
 
-@needs_release(11)
-def test_a_coordinator_of_release_11_is_refused_and_named_until_it_is_upgraded(made_by):
-    cluster = made_by(11)
+@needs_release(13)
+def test_a_coordinator_of_release_13_is_refused_and_named_until_it_is_upgraded(made_by):
+    cluster = made_by(13)
     cluster.upgrade(*NODES, CLIENT)
     assert sign(cluster, "refused", timeout_s=5).code
     assert is_named(cluster, COORDINATOR, at="home")
@@ -86,9 +86,9 @@ def test_a_coordinator_of_release_11_is_refused_and_named_until_it_is_upgraded(m
     sign(cluster, "signed").need()
 
 
-@needs_release(11)
-def test_a_client_of_release_11_is_named_once_it_greets(made_by):
-    cluster = made_by(11)
+@needs_release(13)
+def test_a_client_of_release_13_is_named_once_it_greets(made_by):
+    cluster = made_by(13)
     cluster.upgrade(COORDINATOR, *NODES)
     # A client greets only after its request, so the stopped nodes keep this command running until it has.
     sign(cluster, "unanswered", without=("office", "shop"), timeout_s=5)
@@ -97,9 +97,9 @@ def test_a_client_of_release_11_is_named_once_it_greets(made_by):
     sign(cluster, "signed").need()
 
 
-@needs_release(11)
-def test_a_cluster_of_release_11_is_upgraded_all_at_once(made_by):
-    cluster = made_by(11)
+@needs_release(13)
+def test_a_cluster_of_release_13_is_upgraded_all_at_once(made_by):
+    cluster = made_by(13)
     sign(cluster, "before").need()
     cluster.upgrade(*MACHINES)
     sign(cluster, "after").need()
@@ -107,7 +107,7 @@ def test_a_cluster_of_release_11_is_upgraded_all_at_once(made_by):
         assert cluster.run(name, "status").need()["complaints"] == []
 
 
-@pytest.mark.parametrize("number", [release(13), release(12)])
+@pytest.mark.parametrize("number", [release(14)])
 @pytest.mark.parametrize("upgraded", [(COORDINATOR, "home"), (CLIENT, "office")], ids="-".join)
 def test_shares_are_refreshed_in_the_middle_of_an_upgrade(made_by, number, upgraded):
     cluster = made_by(number)

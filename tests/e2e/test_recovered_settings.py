@@ -125,7 +125,7 @@ def test_another_devices_backup_says_that_every_node_may_pay(lost: Lost) -> None
     assert read_config(home.beside("coordinator")).door is None
 
 
-@pytest.mark.parametrize("number", [release(12), release(13)])
+@pytest.mark.parametrize("number", [release(13), release(14)])
 def test_an_earlier_release_recovers_from_our_backup(lost: Lost, number: int) -> None:
     command = [PROGRAMS[number], "recover", "--backup", str(lost.newest), *lost.options(f"release-{number}")]
     done = subprocess.run(

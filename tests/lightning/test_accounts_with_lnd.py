@@ -83,11 +83,10 @@ def test_the_history_that_release_13_stored_adds_up(btcd, tmp_path):
         btcd.mine(DEPTH)
         world.reaches(channel, phase="closed")
         books.run("history")
-        for name in (CLIENT, COORDINATOR):
-            world.cluster.upgrade(name)
-            world.reaches(channel, phase="closed")
-            kinds = {row["kind"] for row in books.check() if row["channel"] == channel["id"]}
-            assert kinds == {"channel-open", "channel-close", "channel-fee"}
+        world.cluster.upgrade(CLIENT, COORDINATOR, *world.cluster.nodes)
+        world.reaches(channel, phase="closed")
+        kinds = {row["kind"] for row in books.check() if row["channel"] == channel["id"]}
+        assert kinds == {"channel-open", "channel-close", "channel-fee"}
 
 
 @pytest.fixture(scope="module")

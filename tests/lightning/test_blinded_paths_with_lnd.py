@@ -4,12 +4,10 @@ from base64 import b64decode
 from functools import partial
 
 import pytest
-from worlds.channel_cluster import MEMBERS, channel_cluster
+from worlds.channel_cluster import channel_cluster
 from worlds.ldk_network import ldk_network
 from worlds.lnd import until
-from worlds.releases import mixed, needs_release
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR
 from lightning.invoices import read_payable
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
@@ -95,37 +93,3 @@ def test_a_payment_goes_in_parts_and_around_a_dead_path(world, net):
     before_msat = net.others_msat()
     assert pay(world, shop, small)
     assert net.others_msat() - before_msat == 2_000_000 + max(path.base_msat for path in paths_of(small))
-
-
-@needs_release(13)
-@pytest.mark.patient
-def test_older_machines_are_named_until_enough_are_upgraded(btcd, net, tmp_path):
-    with channel_cluster(tmp_path, btcd, 3, 4, kind=mixed(13)) as world:
-        world.deal(1)
-        net.join(world)
-        bill = net.shop.invoice(2_000, is_blinded=True)
-
-        def upgrade(*names):
-            world.cluster.upgrade(*names)
-            plain = net.hub.invoice(1)
-
-            def is_paid():
-                world.called_by(net.hub)
-                world.pay(plain, wait_s=5)
-                return net.hub.is_settled(plain)
-
-            world.until("an ordinary invoice is paid", is_paid)
-
-        for names, advice in (
-            ([CLIENT], f"coordinator {COORDINATOR}"),
-            ([COORDINATOR, *MEMBERS[:2]], "members with Assent 0.14"),
-        ):
-            upgrade(*names)
-            assert advice in error_of(world.pay(bill))["text"]
-        upgrade(MEMBERS[2])
-        assert pay(world, net.shop, bill)
-        upgrade(MEMBERS[3])
-        world.until(
-            "its three approvers have booked it",
-            lambda: [s // 1_000 for s in world.budgets_sats()] == [2, 2, 2, 0],
-        )

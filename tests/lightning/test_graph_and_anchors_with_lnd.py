@@ -95,7 +95,7 @@ def test_lnd_answers_full_batches_and_its_list_shows_a_closed_channel(btcd, hub)
     assert graph.unlisted == {int(channels[0]["chan_id"])}
 
 
-@pytest.mark.parametrize("older", [None, release(13)])
+@pytest.mark.parametrize("older", [None, release(14)])
 def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, shop, tmp_path, older):
     """With `older`, the host and one member run that release."""
     with channel_cluster(tmp_path, btcd, kind=mixed(older) if older else AnchoredCluster) as world:

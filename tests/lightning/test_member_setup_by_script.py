@@ -1,4 +1,4 @@
-"""Scripts set up the members of a channel wallet while they run, also beside machines of release 13."""
+"""Scripts set up the members of a channel wallet while they run, also beside machines of release 14."""
 
 import pytest
 from e2e.tour import REPOSITORY
@@ -14,7 +14,7 @@ from cluster.errors import AuthenticationError
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
 
 
-@pytest.fixture(params=[None, release(13)])
+@pytest.fixture(params=[None, release(14)])
 def cluster(request, tmp_path_factory, btcd):
     """`home` and `office` run this release, and only `cloud` has a chain backend."""
     profiles = dict.fromkeys(MEMBERS[:3], (REPOSITORY / "configs" / "home.yaml").read_text())

@@ -112,7 +112,7 @@ def opened_by(btcd, tmp_path):
         def start(number):
             lnd = stack.enter_context(Lnd(tmp_path / "lnd", btcd))
             lnd.fund(10 * SATS)
-            running = channel_cluster(tmp_path / "c", btcd, kind=mixed(number), listeners=listeners(number))
+            running = channel_cluster(tmp_path / "c", btcd, kind=mixed(number), listeners=LISTENERS)
             world = stack.enter_context(running)
             world.deal(1)
             return Upgrade(world, lnd, world.accept_from(lnd, SATS, PUSH_SATS))
@@ -120,11 +120,7 @@ def opened_by(btcd, tmp_path):
         yield start
 
 
-def listeners(number):
-    return LISTENERS if number >= 12 else ()  # members of release 11 have no links of their own
-
-
-@pytest.mark.parametrize("number", [release(13), release(12)])
+@pytest.mark.parametrize("number", [release(14)])
 @pytest.mark.parametrize(
     "order",
     [(COORDINATOR, *NODES, CLIENT), (CLIENT, *NODES, COORDINATOR)],
@@ -151,11 +147,8 @@ def test_a_channel_of_release_13_takes_the_new_rules_pays_and_punishes_a_state_f
     with lnd.stopped():
         shutil.copy(lnd.database, tmp_path / "old.db")
 
-    cluster.upgrade(COORDINATOR, *NODES)
+    cluster.upgrade(COORDINATOR, *NODES, CLIENT)
     world.returns_to(lnd, channel)
-    upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
-    assert f"wait for {CLIENT}" in upgrade.told(COORDINATOR, "status")
-    cluster.upgrade(CLIENT)
     upgrade.pay_both_ways(world.invoice(RECEIVED_SATS), held_sats=HELD_SATS)
     assert "channel-upgrade-waits" not in upgrade.told(COORDINATOR, "status")
     lnd.cancel(held)
@@ -181,19 +174,19 @@ def test_a_channel_of_release_13_takes_the_new_rules_pays_and_punishes_a_state_f
     assert world.balance_sats() == before_sats + sum(taken) - world.fees_sats(*claims)
 
 
-@needs_release(11)
 @needs_release(13)
-def test_a_channel_of_release_11_comes_through_release_13(opened_by):
-    upgrade = opened_by(11)
+@needs_release(14)
+def test_a_channel_of_release_13_comes_through_release_14(opened_by):
+    upgrade = opened_by(13)
     for name in ("home", COORDINATOR, "office", "cloud", CLIENT):
-        upgrade.world.cluster.upgrade(name, to=13)
+        upgrade.world.cluster.upgrade(name, to=14)
         upgrade.pay_both_ways(upgrade.world.invoice(RECEIVED_SATS))
     for name in ("home", COORDINATOR, "office", "cloud", CLIENT):
         upgrade.step(name)
     upgrade.close_by_force()
 
 
-@pytest.mark.parametrize("number", [release(13), release(12)])
+@pytest.mark.parametrize("number", [release(14)])
 def test_a_running_service_pays_after_an_older_host_has_restarted(opened_by, number):
     upgrade = opened_by(number)
     world, cluster, lnd, port = upgrade.world, upgrade.world.cluster, upgrade.lnd, free_port()
@@ -219,9 +212,9 @@ def test_a_running_service_pays_after_an_older_host_has_restarted(opened_by, num
         cluster.run(CLIENT, "stop").need()
 
 
-@needs_release(13)
-def test_an_address_needs_a_new_host_but_no_new_member(opened_by):
-    upgrade = opened_by(13)
+@needs_release(14)
+def test_an_invoice_of_an_address_is_paid_after_its_host_is_upgraded(opened_by):
+    upgrade = opened_by(14)
     world, cluster, lnd = upgrade.world, upgrade.world.cluster, upgrade.lnd
     paid, unpaid = world.invoice(RECEIVED_SATS), world.invoice(RECEIVED_SATS)
     assert lnd.pay(paid)
@@ -230,10 +223,9 @@ def test_an_address_needs_a_new_host_but_no_new_member(opened_by):
     us.port = us.public_port  # no proxy
     us.configure(addresses=[{"name": "tips"}])
     us.start_service()
-    path, log = "/.well-known/lnurlp/tips?amount=5000000", cluster.root / f"{CLIENT}.log"
-    world.until("the log says why", lambda: us.get(path).status == 503 and "0.14 or later" in log.read_text())
+    path = "/.well-known/lnurlp/tips?amount=5000000"
+    tip = world.until("it is signed", lambda: (answer := us.get(path)).status == 200 and answer["pr"])
     cluster.upgrade(COORDINATOR)
     world.returns_to(lnd, upgrade.channel)
-    tip = world.until("it is signed", lambda: (answer := us.get(path)).status == 200 and answer["pr"])
     assert lnd.pay(tip) and lnd.pay(unpaid) and world.receipt(paid) and world.receipt(unpaid)
     us.check_booked(hash_of(tip), 5_000_000, "address:tips")

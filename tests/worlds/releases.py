@@ -9,7 +9,7 @@ import pytest
 from e2e.warm import Warm
 from worlds.channel_cluster import AnchoredCluster
 
-PROGRAMS = {number: os.environ.get(f"ASSENT_RELEASE_{number}", "") for number in (11, 12, 13)}
+PROGRAMS = {number: os.environ.get(f"ASSENT_RELEASE_{number}", "") for number in (13, 14)}
 
 
 def needs_release(number):

@@ -46,6 +46,6 @@ class FreezeRelay(Extensible, frozen=True):
 
 
 class RunningFreezes(Extensible, frozen=True):
-    """The signed freezes that still run at a node, or from a coordinator, at any node. It needs revision 9."""
+    """The signed freezes that still run at a node, or from a coordinator, at any node."""
 
     freezes: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_PASSED)]

@@ -103,7 +103,7 @@ class PackedDossier(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Payees(Extensible, frozen=True):
-    """The dossiers that the addressee lacks. It goes only to a peer that has greeted with revision 9.
+    """The dossiers that the addressee lacks. It goes only to a peer that has greeted.
 
     `holds` has the digests of the sender's dossiers, and `got` those of the addressee's that the sender has read.
     """

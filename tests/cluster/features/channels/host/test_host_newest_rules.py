@@ -32,9 +32,9 @@ def test_a_new_wallet_takes_the_rules_in_its_first_entry_although_a_coordinator_
 
 def test_a_refused_member_holds_the_upgrade_back_and_payments_go_on():
     world = Payers(3, 4, rules=3)
+    assert world.settle_orders(world.ordered())[0].preimage
     run_older(world, "node3")
-    for name in ("node3", HOST):
-        world.restart(name)
+    world.restart("node3")
     world.run(ms=20_000)
     world.allow_upgrade()
     assert awaited(world) == ("node3",)
