@@ -26,7 +26,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
-from assent.cli.process_log import log_stop, log_swap_risk, with_log_format
+from assent.cli.process_log import log_flood_risk, log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log
 from cluster.errors import StateError, UsageError, one_line
@@ -155,7 +155,8 @@ def _secrets(call: Call, log: Log, kdf_memory: int | None, *, keeps_passphrase: 
 
 
 def _serve(call: Call, log: Log, datadir: DataDir, settings: OracleSettings, secret: SecretScalar) -> None:
-    bound_memory(MEMORY_BYTES)  # only now, because the passphrase's key derivation needs more
+    if fault := bound_memory(MEMORY_BYTES):  # only now, because the passphrase's key derivation needs more
+        log_flood_risk(log, fault)
     if fault := hide_members(datadir, settings):
         log.warning("cannot give up access to the files of the node on this device", why=fault)
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from assent.cli.call import Call
     from cluster.process.serving import Ready
 
-__all__ = ["log_records", "log_stop", "log_swap_risk", "report_ready", "with_log_format"]
+__all__ = ["log_flood_risk", "log_records", "log_stop", "log_swap_risk", "report_ready", "with_log_format"]
 
 with_log_format = click.option(
     "--log-format",
@@ -91,6 +91,11 @@ def _sentence(record: Record) -> str:
 def log_swap_risk(log: Log, reason: str) -> None:
     """Warn that memory could not be locked."""
     log.warning("cannot lock memory: secrets may be written to swap", why=reason)
+
+
+def log_flood_risk(log: Log, reason: str) -> None:
+    """Warn that memory could not be limited."""
+    log.warning("cannot limit memory: a flood of messages may use up this machine's", why=reason)
 
 
 def log_stop(log: Log, signal_number: int) -> None:

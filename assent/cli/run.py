@@ -11,7 +11,14 @@ import click
 
 from assent._device.hardened_keys import load_keys
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
+from assent.cli.process_log import (
+    log_flood_risk,
+    log_records,
+    log_stop,
+    log_swap_risk,
+    report_ready,
+    with_log_format,
+)
 from assent.log import Log
 from cluster.process.party import opened
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
@@ -84,7 +91,12 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
     log = Log("node")
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals before it starts an old node
     with opened(call.locate(may_be_pending=True), "node") as party:
-        keys = load_keys(party, partial(call.unlock, party.datadir), partial(log_swap_risk, log))
+        keys = load_keys(
+            party,
+            partial(call.unlock, party.datadir),
+            partial(log_swap_risk, log),
+            partial(log_flood_risk, log),
+        )
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
         if party.datadir.pending_file.exists():

@@ -10,7 +10,14 @@ import click
 
 from assent._device.hardened_keys import load_keys
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
-from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
+from assent.cli.process_log import (
+    log_flood_risk,
+    log_records,
+    log_stop,
+    log_swap_risk,
+    report_ready,
+    with_log_format,
+)
 from assent.cli.run import with_transcript
 from assent.log import Log
 from cluster.process.defaults import DEFAULT_GATEWAY
@@ -79,7 +86,7 @@ def coordinator_run(
         )
         # `assent run` has decrypted the seed already, and passes it through a pipe.
         open_seed = partial(call.unlock, datadir) if seed_fd is None else partial(handed_seed, seed_fd)
-        keys = load_keys(party, open_seed, partial(log_swap_risk, log))
+        keys = load_keys(party, open_seed, partial(log_swap_risk, log), partial(log_flood_risk, log))
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
         if datadir.pending_file.exists():

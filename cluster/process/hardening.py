@@ -10,6 +10,7 @@ from __future__ import annotations
 import ctypes
 import os
 import resource
+from contextlib import suppress
 from pathlib import Path
 
 __all__ = ["MEMORY_BYTES", "bound_memory", "conceal_process", "lock_memory", "raise_descriptors"]
@@ -58,11 +59,18 @@ def lock_memory(most_bytes: int) -> str:
     return ""
 
 
-def bound_memory(most_bytes: int) -> None:
-    """Limit the address space, so that a flood of messages kills this process rather than the whole machine."""
+def bound_memory(most_bytes: int) -> str:
+    """Limit the address space, so that a flood of messages kills this process rather than the whole machine.
+
+    Return "" on success, or the reason for failure.
+    """
     _, hard = resource.getrlimit(resource.RLIMIT_AS)
     bound = most_bytes if hard == resource.RLIM_INFINITY else min(most_bytes, hard)
-    resource.setrlimit(resource.RLIMIT_AS, (bound, hard))
+    try:
+        resource.setrlimit(resource.RLIMIT_AS, (bound, hard))
+    except (ValueError, OSError):  # macOS refuses a limit below what is mapped, which is hundreds of GiB
+        return f"the system refused to limit the address space to {bound // 1024**2} MiB"
+    return ""
 
 
 def raise_descriptors() -> None:
@@ -70,7 +78,8 @@ def raise_descriptors() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = WANTED_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(WANTED_DESCRIPTORS, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+        with suppress(ValueError, OSError):  # macOS has a cap that the hard limit does not show
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def _may_lock(hard: int, most_bytes: int) -> bool:

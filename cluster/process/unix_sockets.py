@@ -7,7 +7,8 @@ import socket
 import stat
 import struct
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
@@ -53,18 +54,33 @@ def listen(path: Path, queue: int) -> socket.socket:
 
 
 def at_path(path: Path, act: Callable[[str], None]) -> None:
-    """Bind or connect a Unix socket by calling `act(path)`. On Linux, work around the 100-byte path limit."""
+    """Bind or connect a Unix socket by calling `act(path)`. A path over the limit of about 100 bytes works too."""
     try:
         act(str(path))
         return
     except OSError as error:
-        if error.errno is not None or sys.platform != "linux":
+        if error.errno is not None:
             raise
-    directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        act(f"/proc/self/fd/{directory}/{path.name}")
-    finally:
-        os.close(directory)
+    with _short_name(path.parent) as directory:
+        act(f"{directory}/{path.name}")
+
+
+@contextmanager
+def _short_name(directory: Path) -> Iterator[str]:
+    if sys.platform == "linux":
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            yield f"/proc/self/fd/{descriptor}"
+        finally:
+            os.close(descriptor)
+    else:
+        # TMPDIR may be long itself. /tmp is sticky, so no other user can replace the link.
+        link = Path(f"/tmp/assent-{os.urandom(16).hex()}")  # noqa: S108
+        link.symlink_to(directory.absolute())
+        try:
+            yield str(link)
+        finally:
+            link.unlink()
 
 
 LOCAL_PEERPID = 2  # macOS

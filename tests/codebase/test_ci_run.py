@@ -1,5 +1,6 @@
 """`.ci/run` reaches the tests on a bare machine, whoever runs it. Its tools here only record their calls."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -84,3 +85,13 @@ def test_the_slow_tiers_run_whole_on_a_schedule(name, tier):
         {"tier": tier, "part": "${{ matrix.part }}"},
     )
     assert parts == [f"{number + 1}/{len(parts)}" for number in range(len(parts))]
+
+
+def test_the_demo_runs_on_a_mac_on_arm_linux_and_with_the_newest_python():
+    job = workflow("platforms.yml")[1]
+    rows = job["strategy"]["matrix"]["include"]
+    newest = max(re.findall(r"Python :: (3\.\d+)", (ROOT / "pyproject.toml").read_text()))
+    assert any(row["system"].startswith("macos") for row in rows)
+    assert any(row["system"].endswith("-arm") for row in rows)
+    assert newest in {row["python"] for row in rows}
+    assert job["steps"][-1] == {"run": "make demo"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import stat
@@ -160,8 +161,14 @@ def sync(descriptor: int) -> None:
     full_sync = getattr(fcntl, "F_FULLFSYNC", None)
     if full_sync is None:
         os.fsync(descriptor)
-    else:
+        return
+    try:
         fcntl.fcntl(descriptor, full_sync)
+    except OSError as error:
+        # Some file systems lack it. After any other error, `fsync` could report success for lost data.
+        if error.errno not in {errno.ENOTSUP, errno.ENOTTY, errno.EINVAL}:
+            raise
+        os.fsync(descriptor)
 
 
 def move(source: Path, target: Path, *, replace: bool) -> None:
