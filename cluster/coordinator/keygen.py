@@ -136,7 +136,7 @@ class KeygenHandler:
         keygen.stage, keygen.session_id, keygen.started = Stage.RUNNING, turn.random(), consents
         keygen.ends_at_ms = turn.now.monotonic_ms + SESSION_LIFE_MS
         keygen.firsts.clear()
-        keygen.said_at_ms.clear()
+        keygen.repeats.clear()
         self._replies.repeat(keygen, turn)
         for index, message in keygen.ahead.items():
             self._first(keygen, index, keygen.session_id, message, turn)
@@ -276,12 +276,19 @@ class KeygenHandler:
         return wake
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """Resend the pending key generation messages to a node that restarted or reconnected."""
+        """Resend the pending key generation messages to a node that restarted."""
         for keygen in self.makings.values():
             if keygen.charter.participant(node) is not None and keygen.stage != Stage.FAILED:
-                for key in [key for key in keygen.said_at_ms if key[1] == node]:
-                    del keygen.said_at_ms[key]
+                for key in [key for key in keygen.repeats if key[1] == node]:
+                    del keygen.repeats[key]
                 self._replies.repeat(keygen, turn, only=node)
+
+    def reconnected(self, node: bytes) -> None:
+        """End the long pauses of the messages to a node that was silent and is back."""
+        for keygen in self.makings.values():
+            for (_, addressee), pause in keygen.repeats.items():
+                if addressee == node:
+                    pause.reset()
 
     def brief(self, node: bytes, wallet_id: bytes, turn: Turn) -> None:
         """Send an air-gapped signer its pending key generation messages. A `wallet_id` of NO_ID means all wallets."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.coordinator.keygens import Keygen, Stage
 from cluster.coordinator.presence import Presence
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import (
@@ -21,7 +22,10 @@ from cluster.protocol.messages.states import StatusState
 from cluster.protocol.roster.roster import Roster
 
 REPEAT_MS = 2_000
-"""How long to wait for a reply before resending a message."""
+"""How long to wait for a reply before resending a message for the first time."""
+
+LONGEST_REPEAT_MS = 16_000
+"""The pause doubles up to this, which leaves a session several tries."""
 
 
 class KeygenReplies:
@@ -82,7 +86,7 @@ class KeygenReplies:
 
     def brief(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> None:
         """Send an air-gapped signer everything for this key generation stage, as it forgets sessions between runs."""
-        keygen.said_at_ms = {key: at_ms for key, at_ms in keygen.said_at_ms.items() if key[1] != node}
+        keygen.repeats = {key: pause for key, pause in keygen.repeats.items() if key[1] != node}
         gathering = keygen.gathering if keygen.stage == Stage.SECOND and index not in keygen.seconds else None
         if gathering is not None:
             self.send(Kind.KEYGEN_START, node, KeygenStart(keygen.started), keygen, turn)
@@ -118,11 +122,10 @@ class KeygenReplies:
         keygen: Keygen,
         turn: Turn,
     ) -> None:
-        last = keygen.said_at_ms.get((kind, node))
-        if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
-            return
-        keygen.said_at_ms[(kind, node)] = turn.now.monotonic_ms
-        self.send(kind, node, body, keygen, turn)
+        pause = keygen.repeats.setdefault((kind, node), Backoff(REPEAT_MS, LONGEST_REPEAT_MS))
+        if pause.is_due(turn.now.monotonic_ms):
+            pause.sent(turn.now.monotonic_ms)
+            self.send(kind, node, body, keygen, turn)
 
     def send(
         self,

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import Message, decode, header_of
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage, WalletShown
 from cluster.protocol.messages.people import MAX_LISTED_WALLETS
@@ -86,7 +87,7 @@ class Keygen:
     culprits: set[int] = field(default_factory=set)
     declined: dict[bytes, str] = field(default_factory=dict)
     unfinished: dict[int, str] = field(default_factory=dict)
-    said_at_ms: dict[tuple[Kind, bytes], int] = field(default_factory=dict)
+    repeats: dict[tuple[Kind, bytes], Backoff] = field(default_factory=dict)
 
     @property
     def awaited(self) -> tuple[bytes, ...]:
