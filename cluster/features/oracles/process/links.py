@@ -16,7 +16,7 @@ from cluster.features.oracles.coordinator import router_of
 from cluster.features.oracles.process.wire import WireQuery, read_reply, write_query
 from cluster.io.transport import Arrived, Bucket
 from cluster.io.transport.messages import send_message, take_message
-from cluster.io.transport.profile import prepare
+from cluster.io.transport.profile import KEEPALIVE_OPTIONS, prepare
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery
@@ -33,6 +33,9 @@ PATIENCE_S = 20.0
 RECONNECT_S = 2.0
 """The pause before a new connection, which also limits the work that a misbehaving oracle can cause."""
 
+LONGEST_RECONNECT_S = 16.0
+"""The pause doubles up to this with each connection that ends without a valid answer."""
+
 _ASKER_PER_SECOND, _ASKER_AT_ONCE, _QUERY_COST = 500, 1_500, 25
 """One asker's share, in blocks, of what an oracle allows this coordinator's address."""
 
@@ -45,6 +48,7 @@ _OPTIONS = {
     zmq.SocketOption.RECONNECT_IVL: 200,
     zmq.SocketOption.RECONNECT_IVL_MAX: 5_000,
     zmq.SocketOption.CONNECT_TIMEOUT: 5_000,
+    **KEEPALIVE_OPTIONS,
 }
 
 
@@ -117,6 +121,7 @@ class _Link:
         """The routing id, which is empty until the connection is up, and the start of an incomplete reply."""
         self._open: dict[int, tuple[AttestationsQuery, float]] = {}
         self._number = 0
+        self._pause_s = RECONNECT_S
         self._answered_s: float | None = None
         self._trouble = "not connected"
         self._connect(now_s)
@@ -172,6 +177,7 @@ class _Link:
             if len(answer.blocks) > query.count or verify_attested(answer.key, answer.tip) is None:
                 raise ValueError("an invalid answer")
             self._answered_s, self._trouble = now_s, ""
+            self._pause_s = RECONNECT_S
             if answer.key in query.keys:
                 yield replace(answer, asker=query.asker)
         if self._buffer and not self._open:
@@ -179,7 +185,7 @@ class _Link:
 
     def _connect(self, now_s: float) -> None:
         """Replace the socket. libzmq retries a refused connection by itself, but gives up after some errors."""
-        self._drop(self._trouble, now_s)
+        self._close()
         self.socket = self._context.socket(zmq.STREAM)
         proxy = {zmq.SocketOption.SOCKS_PROXY: self._proxy.encode()} if self._proxy else {}
         prepare(self.socket, {**_OPTIONS, **proxy}, self._proxy or self._endpoint)
@@ -187,7 +193,11 @@ class _Link:
         self._connect_s = now_s + self._patience_s
 
     def _drop(self, trouble: str, now_s: float) -> None:
+        self._close()
+        self._trouble, self._connect_s = trouble, now_s + self._pause_s
+        self._pause_s = min(2 * self._pause_s, LONGEST_RECONNECT_S)
+
+    def _close(self) -> None:
         if self.socket is not None:
             self.socket.close(0)
         self.socket, self._peer, self._buffer, self._open = None, b"", b"", {}
-        self._trouble, self._connect_s = trouble, now_s + RECONNECT_S

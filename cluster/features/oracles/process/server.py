@@ -14,7 +14,7 @@ from cluster.features.oracles.process.wire import WireQuery, read_queries, write
 from cluster.io.transport.admission import Admission, network_of
 from cluster.io.transport.bucket import Bucket
 from cluster.io.transport.messages import send_message, take_message
-from cluster.io.transport.profile import check_endpoint, check_libzmq, prepare
+from cluster.io.transport.profile import KEEPALIVE_OPTIONS, check_endpoint, check_libzmq, prepare
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.oracles import AttestationsQuery
@@ -35,7 +35,7 @@ _OPTIONS = {
     zmq.SocketOption.RCVHWM: 4,
     zmq.SocketOption.LINGER: 0,
     zmq.SocketOption.BACKLOG: 128,
-    zmq.SocketOption.TCP_KEEPALIVE: 1,
+    **KEEPALIVE_OPTIONS,
 }
 
 _Key = TypeVar("_Key")

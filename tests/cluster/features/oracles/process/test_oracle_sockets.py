@@ -180,6 +180,25 @@ def test_a_bad_reply_closes_the_link_and_is_not_passed_on(bench: Bench, reply: b
     assert (bench.answers, bench.links.pollables(), oracle.recv(1)) == ([], [], b"")
 
 
+def test_an_oracle_that_keeps_failing_gets_longer_pauses_until_it_answers(bench: Bench) -> None:
+    listener = bench.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+    bench.link(f"tcp://127.0.0.1:{listener.getsockname()[1]}")
+    pauses_s = []
+    for answers in (False,) * 5 + (True,):
+        with listener.accept()[0] as oracle:
+            bench.until(lambda: not bench.trouble)
+            bench.links.ask(QUERY)
+            [query], _ = read_queries(oracle.recv(1000))
+            oracle.sendall(write_reply(query.number, ANSWER) * answers + b"\x00\x01\xff\xff")
+            bench.until(lambda: bench.trouble)
+        lost_s = bench.now_s
+        while not bench.links.pollables():
+            bench.now_s += 1
+            bench.links.answers()
+        pauses_s.append(bench.now_s - lost_s)
+    assert pauses_s == [2, 4, 8, 16, 16, 2]
+
+
 def test_one_query_gets_one_answer(bench: Bench) -> None:
     oracle = bench.impostor()
     bench.links.ask(QUERY)
