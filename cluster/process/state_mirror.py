@@ -26,6 +26,9 @@ __all__ = ["START_BOUND_S", "start_mirror", "marks_of", "open_store", "sealer_of
 START_BOUND_S = 5.0
 """How long start-up waits for the first read of the store."""
 
+SLOW_START_S = 15.0
+"""How much longer it waits if no request has failed by then, since the read takes several round trips."""
+
 ANSWER_S = 10.0
 """The timeout for one request to a VSS server."""
 
@@ -56,7 +59,9 @@ def open_store(location: StoreLocation, keys: Keys) -> StateStore:
         ) from None
     from cluster.io.state_store.http_connection import HttpConnection
 
-    connection = HttpConnection(address_of(location.url), timeout_s=ANSWER_S, ca_file=location.ca_file)
+    connection = HttpConnection(
+        address_of(location.url), timeout_s=ANSWER_S, ca_file=location.ca_file, has_large_replies=True
+    )
     if location.token_file is not None:
         token = _token_of(location.token_file)
         token()
@@ -94,7 +99,7 @@ def start_mirror(
         marks_of(party, location, keys),
         tell=tell,
     )
-    mirror.begin(party.store, START_BOUND_S)
+    mirror.begin(party.store, START_BOUND_S, SLOW_START_S)
     stack.callback(mirror.close)
     return mirror
 

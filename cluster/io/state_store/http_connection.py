@@ -27,7 +27,7 @@ HEADER_BYTES = 32 * 1024
 PIECE_BYTES = 64 * 1024
 
 SLOWEST_BYTES_S = 32 * 1024
-"""The slowest upload rate tolerated. A request's deadline grows with its size, as a home uplink may need minutes."""
+"""The slowest rate tolerated. A request's deadline grows with its size, as a home uplink may need minutes."""
 
 
 class HttpConnection:
@@ -40,12 +40,15 @@ class HttpConnection:
         timeout_s: float,
         ca_file: Path | None = None,
         connect: Callable[[str, int, float], socket.socket] | None = None,
+        has_large_replies: bool = False,
     ) -> None:
         """Prepare a connection without connecting. Raise ConfigError if `ca_file` cannot be read.
 
         `connect` takes host, port and timeout and opens the TCP connection, for example through a SOCKS proxy.
+        With `has_large_replies`, the deadline also grows with the bytes that arrive.
         """
         self._connect = connect
+        self._reply_byte_s = 1 / SLOWEST_BYTES_S if has_large_replies else 0.0
         self.address = address
         self.content_type = self.location = ""
         """The Content-Type and the Location of the last reply."""
@@ -106,7 +109,7 @@ class HttpConnection:
         connection = self._connection if self._connection is not None else self._open(deadline)
         assert connection.sock is not None  # it is connected
         connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
-        connection.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
+        connection.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES, self._reply_byte_s)
         connection.request(method, self.address.path + path, body=body, headers=dict(headers))
         reply = connection.getresponse()
         self.content_type = reply.getheader("Content-Type", "")
@@ -159,26 +162,27 @@ def _read_body(reply: http.client.HTTPResponse, max_bytes: int) -> bytes:
     return bytes(data)
 
 
-def _bounded_reply(deadline: float, max_bytes: int) -> type[http.client.HTTPResponse]:
+def _bounded_reply(deadline: float, max_bytes: int, byte_s: float) -> type[http.client.HTTPResponse]:
     """Return a response class that enforces the deadline and size limit, whatever lengths the server declares."""
 
     class Reply(http.client.HTTPResponse):
         def __init__(self, sock: socket.socket, method: str | None = None) -> None:
             super().__init__(sock, method=method)
             self.fp.close()
-            self.fp = io.BufferedReader(_Bounded(sock, deadline, max_bytes), PIECE_BYTES)
+            self.fp = io.BufferedReader(_Bounded(sock, deadline, max_bytes, byte_s), PIECE_BYTES)
 
     return Reply
 
 
 class _Bounded(io.RawIOBase):
-    """A socket reader with a deadline and a byte limit."""
+    """A socket reader with a deadline and a byte limit. Each byte moves the deadline by `byte_s`."""
 
-    def __init__(self, sock: socket.socket, deadline: float, most: int) -> None:
+    def __init__(self, sock: socket.socket, deadline: float, most: int, byte_s: float) -> None:
         self._sock = sock
         self._raw = sock.makefile("rb", buffering=0)
         self._deadline = deadline
         self._left = most
+        self._byte_s = byte_s
 
     def readable(self) -> bool:
         return True
@@ -192,6 +196,7 @@ class _Bounded(io.RawIOBase):
         self._sock.settimeout(remaining)
         count = self._raw.readinto(buffer[: min(len(buffer), self._left)])
         self._left -= count or 0
+        self._deadline += (count or 0) * self._byte_s
         return count
 
     def close(self) -> None:

@@ -95,17 +95,20 @@ class Mirror:
         self._position = Position()
         self._taken: tuple[Record, ...] = ()
         self._attempt: Attempt | None = None
+        self._tried = threading.Event()
         self._thread = threading.Thread(target=self._run, name="state-store", daemon=True)
 
     # Called by the node's loop.
 
-    def begin(self, chain: RecordLog, bound_s: float) -> None:
+    def begin(self, chain: RecordLog, bound_s: float, slow_s: float = 0.0) -> None:
         """Start the thread and wait up to `bound_s` for its first read of the store.
 
+        If no request has failed by then, wait up to `slow_s` more for the first attempt to end.
         Raise StateError if the store is damaged or inconsistent with the local record log.
         """
         self._thread.start()
-        self._looked.wait(bound_s)
+        if not self._looked.wait(bound_s):
+            self._tried.wait(slow_s)
         self.attend(chain)
         finding = self._state.finding
         if finding is not None:
@@ -210,6 +213,8 @@ class Mirror:
                 # A bug must show as a failure, not as a healthy store. Omit its message, which could contain
                 # secrets.
                 self._record_failure(f"bug: {type(error).__name__}")
+            finally:
+                self._tried.set()
             if self._feed.finished:
                 return
             moved = self._state.confirmed != before
@@ -220,6 +225,7 @@ class Mirror:
         if not self._looked.is_set():
             self._seen, self._position = look(store, self._writer.sealer, self._start)
             self._looked.set()
+            self._tried.set()
         self._judged.wait()
         while self._state.finding is None and not self._stopping.is_set():
             if self._attempt is None and not self._prepare(store):

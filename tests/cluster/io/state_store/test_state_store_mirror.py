@@ -7,11 +7,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 from worlds.damage import altered
 from worlds.evil_http import evil_http
 from worlds.mirrored import SEALER, WRITER, copied, put_back, records, write
+from worlds.slow_link import SlowLink
 from worlds.state_stores import KINDS, vss_client
 from worlds.vss_double import VssDouble, fields, vss_double
 from worlds.waiting import polls
@@ -186,6 +188,20 @@ def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
     assert "confirmed again" in loop.told[1]
     assert stored(place) == records(200)
     loop.close()
+
+
+def test_a_start_waits_for_a_distant_store_but_not_for_one_that_has_failed(tmp_path: Path) -> None:
+    with vss_double() as double, SlowLink(urlsplit(double.url).port, 0.05) as link:
+        place = Place("vss", tmp_path, None)
+        loop = Loop(place, (), lambda: vss_client(f"http://{link.where}/vss"))
+        loop.mirror.begin(loop.store, 0, 86_400)
+        assert loop.facts()["state"] != "looking"
+        loop.close()
+        double.answer = lambda path, body: (503, b"")
+        loop = Loop(place, (), lambda: vss_client(double.url))
+        loop.mirror.begin(loop.store, 0, 86_400)
+        assert loop.facts()["trouble"]
+        loop.close()
 
 
 def test_nothing_of_the_store_holds_up_the_loop(tmp_path: Path) -> None:

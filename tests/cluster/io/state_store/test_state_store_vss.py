@@ -8,8 +8,9 @@ import socket
 import time
 import tracemalloc
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, nullcontext, suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -28,6 +29,7 @@ from cluster.io.state_store import (
     StoreLoginRefused,
     StoreUnavailable,
     VersionConflict,
+    http_connection,
     list_all,
 )
 from cluster.io.state_store import vss_messages as messages
@@ -382,6 +384,31 @@ def test_tls_is_verified(tmp_path: Path, name: str, trusted: bool, says: str) ->
 def test_a_file_of_authorities_that_is_none(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, check=lambda error: error.code == "invalid-ca-file"):
         HttpConnection(address_of("https://store.example"), timeout_s=1, ca_file=tmp_path / "absent")
+
+
+@pytest.mark.parametrize("bytes_per_s", [50_000, 5_000])
+def test_a_large_reply_gets_time_unless_it_only_trickles(
+    monkeypatch: pytest.MonkeyPatch, bytes_per_s: int
+) -> None:
+    clock, read = SimpleNamespace(now_s=0.0), http_connection._Bounded.readinto
+
+    def read_slowly(self, buffer: memoryview) -> int:
+        count = read(self, buffer)
+        clock.now_s += count / bytes_per_s
+        return count
+
+    monkeypatch.setattr(http_connection, "time", SimpleNamespace(monotonic=lambda: clock.now_s))
+    monkeypatch.setattr(http_connection._Bounded, "readinto", read_slowly)
+    large = bytes(1_000_000)
+    with (
+        vss_double() as double,
+        closing(HttpConnection(address_of(double.url), timeout_s=10, has_large_replies=True)) as connection,
+    ):
+        double.answer = answering(200, large)
+        with nullcontext() if bytes_per_s == 50_000 else pytest.raises(StoreUnavailable, match="time"):
+            assert connection.post(
+                "/getObject", b"", {"content-type": "application/octet-stream"}, len(large)
+            ) == (200, large)
 
 
 def test_nobody_listens() -> None:
