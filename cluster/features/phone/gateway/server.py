@@ -38,10 +38,11 @@ MAX_UNAUTHENTICATED_BYTES = 64 * 1024
 OPEN_S = 10.0
 """Seconds allowed for the TLS and HTTP handshakes. `PAGE_S` applies instead if the gateway serves the app."""
 
-PAGE_S = 120.0
+PAGE_S = 240.0
+"""The app's 9 MB take three minutes at 50 kB/s."""
 
 PING_S = 20.0
-"""Seconds between pings, and the time after which a phone that does not answer one is disconnected."""
+"""Seconds between pings. A phone gets twice as long to answer, since a ping may wait behind the largest message."""
 
 MAX_BYTES_IN_FLIGHT = 64 * 1024 * 1024
 """Maximum total bytes of HTTP responses in flight. Each stays in memory until the browser has received it."""
@@ -221,7 +222,7 @@ class GatewayServer:
             server_header=None,
             open_timeout=self._timeout_s,
             ping_interval=PING_S,
-            ping_timeout=PING_S,
+            ping_timeout=2 * PING_S,
             close_timeout=CLOSE_S,
             max_size=MAX_UNAUTHENTICATED_BYTES,
             max_queue=2,
