@@ -22,6 +22,7 @@ PARTS = (
     "release",
     "speed",
     "flood",
+    "links",
     "growth",
     "payments",
     "service",

@@ -1,0 +1,135 @@
+"""Real connections with a busy reader or a slow link, in this code and in release 14."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from worlds.ports import free_port
+from worlds.slow_link import SlowLink
+
+from bench.release import ROOT, checked_out
+from bench.table import Cell, Table
+
+AGAINST = "23eea9fa"
+PATIENCE_S = 35
+BUSY_S = 5
+BUSY_READERS = ("node", "coordinator") * 4
+
+SLOW_LINKS = (
+    ("connect and greet, round trip 0.4 s", 0.4, 0),
+    ("connect and greet, round trip 0.9 s", 0.9, 0),
+    ("connect and greet, round trip 2 s", 2.0, 0),
+    ("a message of 100 kB", 0.0, 100_000),
+    ("a message of 480 kB", 0.0, 480_000),
+    ("a message of 1 MB, round trip 2 s", 2.0, 1_000_000),
+)
+
+
+class End:
+    """A process of `bench/link_end.py` in one checkout."""
+
+    def __init__(self, stack: ExitStack, tree: Path, role: str, port: int) -> None:
+        command = [
+            tree / ".venv/bin/python",
+            "-P",
+            ROOT / "bench/link_end.py",
+            role,
+            f"tcp://127.0.0.1:{port}",
+        ]
+        env = {**os.environ, "PYTHONPATH": str(tree), "PYTHONDONTWRITEBYTECODE": ""}
+        self.process = stack.enter_context(
+            subprocess.Popen(command, bufsize=0, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        )
+        if not self.process.stdout.readline():
+            raise RuntimeError(f"the {role} of {tree} did not start")
+
+    def do(self, line: str) -> int:
+        """Return the answer to a line, or 0 if the process has ended."""
+        with suppress(BrokenPipeError):
+            self.process.stdin.write(f"{line}\n".encode())
+        return int(self.process.stdout.readline() or 0)
+
+    def finish(self) -> int:
+        """Let the process end, and return its exit status."""
+        self.process.stdin.close()
+        return self.process.wait()
+
+
+def delivers(sender: End, reader: End, size: int = 200) -> bool:
+    return bool(sender.do(f"send 1 {size} {PATIENCE_S}") and reader.do(f"receive 1 {PATIENCE_S}"))
+
+
+def aborts(reader_tree: Path, sender_tree: Path, role: str) -> bool:
+    """Return True if a reader aborts that is busy while 100 messages wait and their sender ends."""
+    port = free_port()
+    with ExitStack() as stack:
+        coordinator, node = (
+            End(stack, reader_tree if name == role else sender_tree, name, port)
+            for name in ("coordinator", "node")
+        )
+        reader, sender = (node, coordinator) if role == "node" else (coordinator, node)
+        if not delivers(node, coordinator) or sender.do(f"send 100 200 {PATIENCE_S}") < 100:
+            raise RuntimeError("the messages could not be sent")
+        sender.finish()
+        time.sleep(BUSY_S)
+        reader.do("receive 100 1")
+        return reader.finish() == -signal.SIGABRT
+
+
+def seconds(tree: Path, round_trip_s: float, size: int) -> float | None:
+    """Return the time for a message of this size, or for connecting if it is 0. Return None if that failed."""
+    port = free_port()
+    with ExitStack() as stack:
+        link = stack.enter_context(SlowLink(port, round_trip_s, 50_000))
+        coordinator, node = End(stack, tree, "coordinator", port), End(stack, tree, "node", link.port)
+        began_s = time.monotonic()
+        is_done = delivers(node, coordinator)
+        if is_done and size:
+            began_s = time.monotonic()
+            is_done = delivers(coordinator, node, size)
+        return time.monotonic() - began_s if is_done else None
+
+
+def busy_readers(old: Path, pool: ThreadPoolExecutor) -> Table:
+    pairs = (("release 14", old, old), ("this code", ROOT, ROOT), ("this code, from release 14", ROOT, old))
+    rows = []
+    for name, reader, sender in pairs:
+        runs = [pool.submit(aborts, reader, sender, role) for role in BUSY_READERS]
+        rows.append((name, len(runs), sum(run.result() for run in runs)))
+    return Table(
+        "links_busy",
+        f"100 messages wait, their sender ends, and the reader is busy for {BUSY_S} s",
+        ("reader", "runs", "aborted"),
+        tuple(rows),
+        has_failed=any(aborted for *_, aborted in rows[1:]),
+    )
+
+
+def slow_links(old: Path, pool: ThreadPoolExecutor) -> Table:
+    runs = {name: [pool.submit(seconds, tree, *link) for tree in (old, ROOT)] for name, *link in SLOW_LINKS}
+    rows: list[tuple[Cell, ...]] = []
+    for name, pair in runs.items():
+        before, after = (run.result() for run in pair)
+        rows.append((name, before, after, after / before if before and after else None))
+    return Table(
+        "links_slow",
+        "A link of 50 kB/s",
+        ("step", "release 14, s", "this code, s", "ratio"),
+        tuple(rows),
+        (f"A dash means that nothing arrived within {PATIENCE_S} s.",),
+        has_failed=any(row[2] is None for row in rows),
+    )
+
+
+def tables() -> Iterator[Table]:
+    old = checked_out(AGAINST)
+    with ThreadPoolExecutor(4) as pool:  # the runs mostly wait
+        yield busy_readers(old, pool)
+        yield slow_links(old, pool)
