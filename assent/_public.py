@@ -32,12 +32,12 @@ from assent._client.payment_state.event_log import (
     WalletEvent,
 )
 from assent._client.payment_state.model import InvoiceStage, Status
+from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.results import (
     AttemptInfo,
     ChannelPayment,
     InvoiceProgress,
     Outcome,
-    OutputInfo,
     PaymentInfo,
     PaymentResult,
 )

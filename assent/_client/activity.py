@@ -6,14 +6,17 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
-from assent._client.session import ClientSession
 from assent.events import Event, Level
 from cluster.devices.activity import ActivitySearch, ListedRequest, read_activity
 from cluster.errors import AuthenticationError, PeerError
-from cluster.process.device_connection import ClientConnection, now
+from cluster.process.clock import system_clock
 from cluster.protocol.wallets.wallet import Wallet
+
+if TYPE_CHECKING:
+    from assent._client.session import ClientSession
+    from cluster.process.device_connection import ClientConnection
 
 __all__ = ["OtherClientsUnknown", "WalletActivity", "fetch_activity"]
 
@@ -61,7 +64,7 @@ def fetch_activity(
         return WalletActivity((), is_complete=True)
     search = None
     with suppress(AuthenticationError, PeerError), client.line() as connection:
-        search, step = connection.client.look_at_activity(wallet.wallet_id, now(), os.urandom(32))
+        search, step = connection.client.look_at_activity(wallet.wallet_id, system_clock(), os.urandom(32))
         connection.send(step)
         _wait(connection, search)
     if search is None or not search.complete:
@@ -71,7 +74,9 @@ def fetch_activity(
     entries = [
         entry for entry in search.entries if entry.final is None or not is_mined(entry.final.transaction)
     ]
-    return WalletActivity(tuple(read_activity(entries, wallet, roster, now().wall_ms)), bool(search.complete))
+    return WalletActivity(
+        tuple(read_activity(entries, wallet, roster, system_clock().wall_ms)), bool(search.complete)
+    )
 
 
 def _wait(connection: ClientConnection, search: ActivitySearch) -> None:

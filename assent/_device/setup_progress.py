@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TypeVar
 
 from msgspec import Struct
@@ -17,9 +18,6 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.types import Bytes32
 
 __all__ = ["PROGRESS_VERSION", "Invited", "Progress", "delete_progress", "store_progress", "load_progress"]
-
-FILES = {"node": "joining", "person": "joining", "coordinator": "table"}
-"""The name of the progress file in each role's data directory."""
 
 
 class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -56,12 +54,12 @@ Kept = TypeVar("Kept", Progress, Invited)
 
 def store_progress(datadir: DataDir, role: str, what: Progress | Invited) -> None:
     """Write a progress file atomically."""
-    write_private(datadir.path / FILES[role], encode(what))
+    write_private(_file(datadir, role), encode(what))
 
 
 def load_progress(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     """Read a set-up's progress file, or return None. Raise StateError if it is malformed or from another version."""
-    path = datadir.path / FILES[role]
+    path = _file(datadir, role)
     if not path.exists():
         return None
     try:
@@ -78,4 +76,8 @@ def load_progress(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
 
 def delete_progress(datadir: DataDir, role: str) -> None:
     """Delete the progress file of a finished set-up."""
-    (datadir.path / FILES[role]).unlink(missing_ok=True)
+    _file(datadir, role).unlink(missing_ok=True)
+
+
+def _file(datadir: DataDir, role: str) -> Path:
+    return datadir.path / "table" if role == "coordinator" else datadir.joining_file

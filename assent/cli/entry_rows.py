@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 
 from cluster.admin.dates import local_date
-from cluster.admin.late_replies import in_force_at
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import one_line
 
@@ -40,6 +39,8 @@ def payee_text(payee: PayeeProposed) -> str:
 
 def payee_entry(payee: PayeeProposed) -> str:
     """Return a proposed payee, with what the reader can do about it."""
+    from cluster.admin.late_replies import in_force_at
+
     rows = [payee_text(payee)]
     if late := in_force_at(payee):
         rows.append(f"  it is too late to stop it at {', '.join(late)}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from assent._client.signing.events import awaited_line, carry_advice, lacking_view, still_text
+from assent._client.signing.awaited_words import awaited_line, carry_advice, lacking_view, still_text
 from assent.cli.output import foreign
 from assent.events import Level
 from cluster.admin.dates import local_date

@@ -38,10 +38,9 @@ from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_public
 from cluster.process.config import read_config
-from policy.explaining.prose_words import counted
 from policy.profile.spend_words import Unusual
 from policy.profile.units import RATE, NotAQuantity
-from policy.profile.wording import sats
+from policy.profile.wording import counted, sats
 
 __all__ = ["rescue"]
 

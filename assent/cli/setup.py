@@ -9,7 +9,6 @@ from typing import Any
 import click
 
 from assent._device.datadir import kdf_cost
-from assent._device.new_party import PartyOptions, create_party
 from assent._device.roster import (
     accept_roster,
     build_roster,
@@ -105,6 +104,8 @@ def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
       assent init --role node --name home --policy home.yaml
       assent init --role coordinator --name relay --listen tcp://192.168.1.10:7711
     """
+    from assent._device.new_party import PartyOptions, create_party
+
     party = create_party(
         call.datadir,
         PartyOptions(network=call.network or "regtest", **options),
@@ -171,19 +172,31 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
     one.
     """
 
+    words: tuple[str, ...] = ()
+
     def confirm(proposed: Roster) -> bool:
+        nonlocal words
         if yes:
             return True
-        call.output.talk(_roster_text(proposed))
+        words = fingerprint_of(proposed)
+        call.output.talk(_roster_text(proposed, words))
         return confirmed_by_user("Do all parties see this same fingerprint? Type yes")
 
-    _give_roster(call, accept_roster(call.locate(), file, confirm), {"file": str(file), "accepted": True})
+    accepted = accept_roster(call.locate(), file, confirm)
+    _give_roster(call, accepted, {"file": str(file), "accepted": True}, words=words)
 
 
 def _give_roster(
-    call: Call, shown: Roster, more: dict[str, str | bool], epoch_words: tuple[str, ...] = ()
+    call: Call,
+    shown: Roster,
+    more: dict[str, str | bool],
+    epoch_words: tuple[str, ...] = (),
+    *,
+    words: tuple[str, ...] = (),
 ) -> None:
-    text = _roster_text(shown)
+    """Print a roster. Pass its fingerprint as `words` if that is known, because it takes a second to compute."""
+    words = words or fingerprint_of(shown)
+    text = _roster_text(shown, words)
     if epoch_words:
         text += f"\nthe fingerprint of epoch {shown.epoch}:\n{words_table(epoch_words)}"
     call.output.give(
@@ -200,14 +213,14 @@ def _give_roster(
             "people": [{"name": person.name, "roles": list(person.roles)} for person in shown.people],
             "viewers": [{"name": viewer.name} for viewer in shown.viewers],
             "former": [{"name": entry.name} for entry in shown.former],
-            "words": list(fingerprint_of(shown)),
+            "words": list(words),
             "epoch_words": list(epoch_words) or None,
         },
         text,
     )
 
 
-def _roster_text(shown: Roster) -> str:
+def _roster_text(shown: Roster, words: tuple[str, ...]) -> str:
     rows = [f"cluster {shown.cluster_id.hex()[:16]} on {shown.network}, epoch {shown.epoch}"]
     rows += [f"  node         {node.name} (role {node.role})" for node in shown.nodes]
     rows += [f"  coordinator  {entry.name} at {entry.endpoint}" for entry in shown.coordinators]
@@ -218,5 +231,5 @@ def _roster_text(shown: Roster) -> str:
     rows += [f"  person       {entry.name} ({', '.join(entry.roles) or 'no role'})" for entry in shown.people]
     rows += [f"  viewer       {entry.name}" for entry in shown.viewers]
     rows += [f"  removed      {entry.name}" for entry in shown.former]
-    rows += ["its fingerprint, to be compared by all parties:", words_table(fingerprint_of(shown))]
+    rows += ["its fingerprint, to be compared by all parties:", words_table(words)]
     return "\n".join(rows)

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 import click
 from msgspec import to_builtins
 
-from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
-from assent._client.coordinator import require_coordinator
 from assent._client.members.news import member_news, members_if_known
 from assent._device.locating import find_lone_oracle
 from assent._device.processes.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
-from assent.cli.joining.status import awaited
 from assent.cli.output import Output
 from assent.cli.quarantine import head_lines
 from assent.events import Level
@@ -24,12 +21,15 @@ from cluster.admin.facts import is_drill_due
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
+from cluster.process.clock import system_clock
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.process.device_connection import now
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.hello import UPGRADE_ADVICE
 from cluster.protocol.messages.states import ChangeState, Stage, StoreState
+
+if TYPE_CHECKING:
+    from assent._client.cluster_status import ClusterStatus, NodeReport
 
 __all__ = ["status"]
 
@@ -62,17 +62,16 @@ def status(call: Call) -> None:
         print_status(call, oracle)
         return
     datadir = call.locate()
-    pairing = awaited(datadir)
-    if pairing is not None and not process_at(datadir.control_socket):
-        call.output.give(*pairing)
-        return
+    if datadir.joining_file.exists():
+        from assent.cli.joining.status import awaited
+
+        pairing = awaited(datadir)
+        if pairing is not None and not process_at(datadir.control_socket):
+            call.output.give(*pairing)
+            return
     match read_config(datadir).role:
         case "client" | "viewer":
-            with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
-                cluster, clock_warning = cluster_status(client, with_channels=True)
-            _print_with_service(
-                call.output, datadir, to_builtins(cluster), _client_lines(cluster, clock_warning)
-            )
+            _print_cluster(call, datadir)
         case "coordinator":
             coordinator = Coordinator(datadir).status()
             _print(call.output, datadir, to_builtins(coordinator), _coordinator_lines(coordinator))
@@ -80,6 +79,16 @@ def status(call: Call) -> None:
             node = Node(datadir).status()
             routed, rows = _routed_beside(datadir)
             _print_with_service(call.output, datadir, to_builtins(node) | routed, [*_lines(node), *rows])
+
+
+def _print_cluster(call: Call, datadir: DataDir) -> None:
+    from assent._client.cluster_status import cluster_status
+    from assent._client.coordinator import require_coordinator
+    from assent.cli.client import as_client
+
+    with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
+        cluster, clock_warning = cluster_status(client, with_channels=True)
+    _print_with_service(call.output, datadir, to_builtins(cluster), _client_lines(cluster, clock_warning))
 
 
 def _routed_beside(datadir: DataDir) -> tuple[dict[str, object], list[str]]:
@@ -275,7 +284,7 @@ def _store_state(store: StoreShown) -> str:
 
 
 def _drill_lines(wallet: str, passed_ms: int | None) -> list[str]:
-    if not is_drill_due(passed_ms, now().wall_ms):
+    if not is_drill_due(passed_ms, system_clock().wall_ms):
         return []
     last = "the present shares have not been tested yet"
     if passed_ms is not None:

@@ -5,27 +5,19 @@ No node reports that row to other devices: one batch of rising amounts would the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.admin.refused_outputs import payee_tags, refused_alone
 from policy.judging.facts import Facts
 from policy.judging.judge import judge
 from policy.profile.profile import Profile
 from policy.verdict import Outcome
 from taproot import SpendOutput
 
-__all__ = ["ForbiddenOutput", "forbidden_output", "payee_tags", "refused_alone"]
-
-_MOST_PARTS = 48
-"""The most parts of a batch that one search judges. One row among 2,000 takes 23, and dry runs are limited."""
-
-_ABOUT_A_PAYEE = (
-    "policy-amount", "policy-deny", "policy-destination", "policy-freeze", "policy-output-",
-    "policy-recipient-new", "policy-script-type", "policy-tier-sent", "policy-tier-total", "policy-unless",
-)  # fmt: skip
-"""The starts of the tags that one payee or amount can cause. A fee or a budget is a matter of the whole batch."""
+__all__ = ["ForbiddenOutput", "forbidden_output"]
 
 
 class ForbiddenOutput(Struct, frozen=True):
@@ -34,25 +26,6 @@ class ForbiddenOutput(Struct, frozen=True):
     script: str
     sats: int
     reason: str
-
-
-def payee_tags(codes: Iterable[str]) -> set[str]:
-    """Return those codes of a refusal that one payee or its amount can have caused."""
-    return {tag for tag in codes if tag == "policy-tier" or tag.startswith(_ABOUT_A_PAYEE)}
-
-
-def refused_alone(
-    outputs: Sequence[SpendOutput], why_refused: Callable[[Sequence[SpendOutput]], str]
-) -> tuple[SpendOutput, str] | None:
-    """Return an output that is refused even alone, with the reason. `why_refused` returns "" for a part that passes."""
-    # The largest come first, since many parts may be refused only for their sum.
-    parts = [sorted(outputs, key=lambda output: -output.amount_sats)] if outputs else []
-    for _ in range(_MOST_PARTS):
-        if parts and (why := why_refused(part := parts.pop())):
-            if len(part) == 1:
-                return part[0], why
-            parts += [part[len(part) // 2 :], part[: len(part) // 2]]
-    return None
 
 
 def forbidden_output(profile: Profile, facts: Facts) -> ForbiddenOutput | None:

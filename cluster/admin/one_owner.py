@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from cluster.protocol.roster.roster import Roster
-from policy.profile.profile import ANY_NODE, Profile
+from policy.profile.change_rule import ANY_NODE
+from policy.profile.profile import Profile
 
 __all__ = ["has_one_owner"]
 

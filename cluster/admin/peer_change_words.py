@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import ChangeState
-from policy.profile.profile import ANY_NODE
+from policy.profile.change_rule import ANY_NODE
 
 __all__ = ["cancel_lines"]
 

@@ -19,7 +19,8 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, may_send, roles_of
+from cluster.protocol.requests.consenters import may_send, roles_of
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
@@ -31,7 +32,7 @@ from policy.profile.wording import duration, remaining_of
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
     from policy.comparing.diff import Diff
-    from policy.profile.profile import ChangeRule
+    from policy.profile.change_rule import ChangeRule
 
 __all__ = [
     "change_facts",

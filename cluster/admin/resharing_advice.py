@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from cluster.protocol.members.holders import KeyHolders
+from cluster.protocol.members.key_holders import KeyHolders
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.targets import Target
 

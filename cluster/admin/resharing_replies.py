@@ -10,7 +10,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from cluster.protocol.members.holders import KeyHolders
+from cluster.protocol.members.key_holders import KeyHolders
 
 ResharingStage = Literal["approving", "dealing", "receiving", "counts", "done"]
 

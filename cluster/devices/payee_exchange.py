@@ -10,9 +10,9 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.payees import PayeeReply, PayeeState
 from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_proposals import rule_in
-from cluster.protocol.requests.policy_changes import may_send
 from cluster.protocol.roster.roster import Roster
 
 

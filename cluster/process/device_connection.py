@@ -14,10 +14,8 @@ from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.device import Enrolled
-from cluster.devices.person import Person
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
-from cluster.io.settings.files import profile_of_texts
 from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
 from cluster.process.driver import LONGEST_POLL_MS, Driver, Machine, Memory, system_clock
@@ -266,6 +264,9 @@ class PersonConnection(_Connection):
 
         During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
+        from cluster.devices.person import Person
+        from cluster.io.settings.files import profile_of_texts
+
         self._party, self.datadir, self._keys, self._carry = party, party.datadir, keys, carry
         carried = self._carried() if gatherer is None else None
         entries = _coordinators(party, "") if gatherer is None else [gatherer]

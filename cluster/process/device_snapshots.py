@@ -17,7 +17,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
-from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -33,7 +33,6 @@ from cluster.protocol.records.payments import (
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.payee_proposals import LIFE_MS
 
 LATER_EVERY = 50
 """The number of records between snapshots after the first. Every command verifies and replays these anew."""

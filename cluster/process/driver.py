@@ -12,7 +12,6 @@ import select
 import signal
 import socket
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -22,6 +21,7 @@ from typing import Protocol
 import zmq
 
 from cluster.io.transport import Arrived, Links, Oversize, Pollable, check_size
+from cluster.process.clock import system_clock
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
 from cluster.protocol.records.log import Record
@@ -101,15 +101,6 @@ class NoTranscript:
 
 Clock = Callable[[], Now]
 """Returns the current wall-clock and monotonic time."""
-
-
-def system_clock() -> Now:
-    """Read the system's wall and monotonic clocks, and on Linux the time spent suspended."""
-    wall_ms, monotonic_ms = time.time_ns() // 1_000_000, time.monotonic_ns() // 1_000_000
-    if not hasattr(time, "CLOCK_BOOTTIME"):
-        return Now(wall_ms, monotonic_ms)
-    since_boot_ms = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
-    return Now(wall_ms, monotonic_ms, since_boot_ms - monotonic_ms)
 
 
 class _Held:

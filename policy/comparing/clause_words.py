@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from policy.judging.condition import read_flag
 from policy.judging.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
-from policy.profile.profile import ChangeRule, Clause, RescueRule, Tier
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Clause, RescueRule, Tier
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.values import CoinSet, Destinations, Value
 from policy.profile.windows import Velocity, Zone

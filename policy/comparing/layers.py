@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from policy.comparing.implying import Ground, ground_of
 from policy.judging.rescuing import reads_chain, rescue_tier
-from policy.profile.profile import ChangeRule, Clause, Deny, IntentRule, Profile, RescueRule, Tier
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Clause, Deny, IntentRule, Profile, RescueRule, Tier
 from policy.profile.setting import FEE_MAX, SETTINGS
 from policy.profile.swap_limits import SwapLimits
 from policy.profile.values import CoinSet, Plain

@@ -14,7 +14,8 @@ from policy.comparing.demands import at_least_the_action, at_least_the_signers
 from policy.comparing.effort import Effort
 from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, denied, fits, implies, may_fit
 from policy.comparing.layers import Layer, Layers, rescue_ways
-from policy.profile.profile import ChangeRule, Deny, IntentRule
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Deny, IntentRule
 from policy.profile.setting import SETTINGS, Stricter
 from policy.profile.values import CoinSet, Plain
 from policy.profile.windows import Velocity

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from policy.budget.bookings import WALLET, Scope
 from policy.explaining.budgets import MEASURES, THROUGH_CHANNELS, Budget, stand
 from policy.explaining.grounds import Look, layer_of
-from policy.explaining.prose_words import CONDITION_WORDS, counted, listed, people_words
+from policy.explaining.prose_words import CONDITION_WORDS, listed, people_words
 from policy.judging import tags
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS
@@ -24,7 +24,7 @@ from policy.profile import setting as s
 from policy.profile.profile import Clause, Profile
 from policy.profile.setting import Setting
 from policy.profile.windows import Per, Velocity
-from policy.profile.wording import remaining, sats
+from policy.profile.wording import counted, remaining, sats
 from policy.verdict import Outcome, Reason
 
 Advise = Callable[[Look], str]

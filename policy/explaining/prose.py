@@ -12,18 +12,18 @@ from typing import TYPE_CHECKING
 from policy.explaining.prose_words import (
     CONDITION_WORDS,
     SETTING_WORDS,
-    counted,
     listed,
     people_words,
     places_words,
     velocity_words,
 )
 from policy.profile.actions import Action, Ask
-from policy.profile.profile import ANY_NODE, ChangeRule, Clause, Deny, Profile, Tier
+from policy.profile.change_rule import ANY_NODE, ChangeRule
+from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.setting import SETTINGS
 from policy.profile.values import INVOICES, Destinations
 from policy.profile.windows import Zone
-from policy.profile.wording import duration, sats
+from policy.profile.wording import counted, duration, sats
 from policy.quorum import Conditions
 from taproot.spend import node_of, offer_of
 

@@ -14,7 +14,7 @@ from policy.profile.read_values import NAME
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.values import CoinSet, Destinations, Hours, People, Value, Words
 from policy.profile.windows import Per, Velocity, Zone
-from policy.profile.wording import sats
+from policy.profile.wording import counted, sats
 
 Say = Callable[[Value, Zone | None], str]
 """A function that returns the phrase for a condition's value."""
@@ -23,11 +23,6 @@ Say = Callable[[Value, Zone | None], str]
 def listed(words: list[str] | tuple[str, ...], last: str = "and") -> str:
     """Join words as `a`, `a and b` or `a, b and c`, with `last` as the conjunction."""
     return " ".join([", ".join(words[:-1]), last, words[-1]]) if len(words) > 1 else "".join(words)
-
-
-def counted(number: int, one: str) -> str:
-    """Format a count with its noun, such as `1 node` or `2 nodes`."""
-    return f"{number:_} {one if number == 1 else 'people' if one == 'person' else f'{one}s'}"
 
 
 def places_words(places: Destinations) -> str:

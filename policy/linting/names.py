@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from policy.explaining.prose_words import counted
 from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Names, Remark
 from policy.linting.rules import rules_in
 from policy.profile.actions import Ask
-from policy.profile.profile import ANY_NODE, Profile
+from policy.profile.change_rule import ANY_NODE
+from policy.profile.profile import Profile
 from policy.profile.values import CoinSet, Destinations, People, Words
+from policy.profile.wording import counted
 
 
 def names(profile: Profile, known: Known) -> Iterator[Remark]:

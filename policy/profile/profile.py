@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Generic, TypeVar, cast
 from curve import tagged_hash
 from policy.profile.actions import Action, plain_conditions
 from policy.profile.cases import Case
+from policy.profile.change_rule import ChangeRule
 from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, SETTINGS, Setting
 from policy.profile.swap_limits import SwapLimits
-from policy.profile.values import NOBODY, CoinSet, Destinations, People, Plain, Value, Words, encode, plain
+from policy.profile.values import CoinSet, Destinations, Plain, Value, Words, encode, plain
 from policy.profile.windows import Per, Velocity, Window, Zone
 from policy.quorum import Conditions
 from taproot import Network
@@ -26,15 +27,6 @@ _BALANCE_KEYS = frozenset({"balance_share_up_to", "balance_share_above", "keeps"
 
 SCHEMA = 1
 """The version of the policy language, which every profile must declare."""
-
-ANY_NODE = "any-node"
-"""In `change.cancel`, stands for the role of every node, also of one that joins later."""
-
-DEFAULT_COOLDOWN_MS = 24 * 3_600_000
-"""The delay before a looser policy applies, if the active profile sets none."""
-
-DEFAULT_OR_AFTER_MS = 14 * 24 * 3_600_000
-"""The delay before a contested change of the cluster's members applies, if the active profile sets none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,47 +87,6 @@ class IntentRule:
     line: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeRule:
-    """The approvals and the delay needed to replace this profile with a looser one.
-
-    The owners of the nodes with the roles in `nodes` must approve, and so must `people`. Any of them can cancel
-    the change, as can approvers with a role in `cancel` and this node's owner. `or_after_ms` is None unless
-    written; see `contested_delay_ms`. `payees` names the list to which one proposal for all nodes may add a payee.
-    """
-
-    nodes: tuple[str, ...] = ()
-    people: People = NOBODY
-    cooldown_ms: int = DEFAULT_COOLDOWN_MS
-    cancel: tuple[str, ...] = ()
-    line: int = 0
-    or_after_ms: int | None = None
-    payees: str = ""
-
-    @property
-    def contested_delay_ms(self) -> int:
-        """The delay of a roster change that somebody rejects, or that lacks an approval named here.
-
-        It is never below the cooldown. It does not apply to policy changes, which always need every approval.
-        """
-        return max(self.cooldown_ms, DEFAULT_OR_AFTER_MS if self.or_after_ms is None else self.or_after_ms)
-
-    def over(self, base: ChangeRule) -> ChangeRule:
-        """Return the rule that demands all that this rule and the rule of its base profile demand."""
-        counts = dict(base.people.groups)
-        for role, count in self.people.groups:
-            counts[role] = max(count, counts.get(role, 0))
-        return ChangeRule(
-            tuple(sorted({*self.nodes, *base.nodes})),
-            People(tuple(sorted(counts.items()))),
-            max(self.cooldown_ms, base.cooldown_ms),
-            tuple(sorted({*self.cancel, *base.cancel})),
-            self.line,
-            base.or_after_ms if self.or_after_ms is None else max(self.or_after_ms, base.contested_delay_ms),
-            self.payees if base.payees else "",
-        )
-
-
 DEFAULT_FREEZE_MS = 72 * 3_600_000
 """The default limit on how long other parties can freeze a wallet at this node."""
 
@@ -186,7 +137,7 @@ class Profile:
     leaves: Written[frozenset[str] | None] = Written(None)
     coins: Mapping[str, CoinSet] = field(default_factory=dict)
     intents: IntentRule | None = None
-    change: ChangeRule = ChangeRule()
+    change: ChangeRule = field(default_factory=ChangeRule)
     rescue: RescueRule | None = None
     freeze_ms: Written[int | None] = Written(None)
     drills: Written[int | None] = Written(None)

@@ -103,3 +103,8 @@ def fee_words(spend: Spend) -> str:
     if spend.sent_sats > 0:
         words += f", {share(spend.fee_sats * 10_000 // spend.sent_sats)} of what is sent"
     return words
+
+
+def counted(number: int, one: str) -> str:
+    """Format a count with its noun, such as `1 node` or `2 nodes`."""
+    return f"{number:_} {one if number == 1 else 'people' if one == 'person' else f'{one}s'}"

@@ -8,7 +8,8 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from policy.judging.registry import TAGS
-from policy.profile.profile import SCHEMA, ChangeRule, IntentRule, Profile, Written
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import SCHEMA, IntentRule, Profile, Written
 from policy.profile.read_values import (
     FROZEN,
     MAX_DESCRIPTORS,

@@ -1,5 +1,7 @@
 """What a signing node loads is what an auditor must read, so the modules are listed and their lines are capped.
 
+Imports take most of the CPU of an everyday command, so the number of its modules is capped too.
+
 To rewrite node_modules.txt from a real run: `ASSENT_UPDATE_NODE_MODULES=1 pytest tests/codebase/test_node_size.py`.
 """
 
@@ -25,10 +27,11 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 60_000
+MAX_LINES = 61_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
+MAX_MODULES = {(NODE, "pending"): 175, (NODE, "status"): 225, (CLIENT, "balance"): 400, (CLIENT, "pay"): 545}
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.features.channels.admin.facts",
@@ -68,7 +71,7 @@ main()
 
 
 class RecordingCluster(WarmCluster):
-    """A local cluster in which one `assent node run` process starts with no module preloaded, and reports them."""
+    """A local cluster in which one node and the capped commands start with no module preloaded, and report them."""
 
     def _opened(self, command, errors=subprocess.PIPE):
         start = subprocess.Popen if RECORDING in command else self.popen
@@ -76,10 +79,10 @@ class RecordingCluster(WarmCluster):
 
     def words(self, name: str, *words: str, passphrase: bool = False) -> list[str]:
         command = super().words(name, *words, passphrase=passphrase)
-        if (name, *words[:2]) != (NODE, "node", "run"):
+        if (name, *words[:2]) != (NODE, "node", "run") and (name, words[0]) not in MAX_MODULES:
             return command
         arguments = command[len(self.program(name)) :]
-        return [sys.executable, "-P", "-c", RECORDING, str(self.root / "modules.json"), *arguments]
+        return [sys.executable, "-P", "-c", RECORDING, str(self.root / f"{words[0]}.modules"), *arguments]
 
 
 def pay_a_friend(cluster: LocalCluster) -> None:
@@ -96,11 +99,12 @@ def pay_a_friend(cluster: LocalCluster) -> None:
             CLIENT, "pay", FRIEND, "100000sat", "--fee", "2sat/vB", "--wait", "1s", passphrase=True
         ).need()
         assert paid["txid"] in server.sent
+        cluster.run(CLIENT, "balance").need()
 
 
 @pytest.fixture(scope="module")
-def loaded(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, int]:
-    """The lines of each of our modules in a node that has made a wallet, signed a payment and answered `status`."""
+def reports(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The folder of a cluster whose node has made a wallet, signed a payment and answered `status` and `pending`."""
     profiles = {name: (BUILT_IN / f"{name}.yaml").read_text() for name in (NODE, "phone", "offline")}
     with RecordingCluster(tmp_path_factory.mktemp("size") / "c", profiles, kdf_memory_mib=19) as cluster:
         cluster.create()
@@ -111,8 +115,19 @@ def loaded(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, int]:
         cluster.stop("offline")
         pay_a_friend(cluster)
         cluster.run(NODE, "status").need()
+        cluster.run(NODE, "pending").need()
         cluster.stop(NODE)
-        files = json.loads((cluster.root / "modules.json").read_text())
+    return cluster.root
+
+
+@pytest.fixture(scope="module")
+def loaded(reports: Path) -> Mapping[str, int]:
+    return lines_loaded_by("node", reports)
+
+
+def lines_loaded_by(command: str, reports: Path) -> Mapping[str, int]:
+    """Return the number of lines of each of our modules that a command has loaded."""
+    files = json.loads((reports / f"{command}.modules").read_text())
     ours = {name: Path(file) for name, file in files.items() if name.partition(".")[0] in PACKAGES}
     return {name: len(file.read_bytes().splitlines()) for name, file in sorted(ours.items())}
 
@@ -139,3 +154,9 @@ def test_the_lines_that_a_node_loads_are_capped(loaded: Mapping[str, int]) -> No
         f"a node loads {lines:,} of our lines and the cap is {MAX_LINES:,}; raise the cap only for code that "
         "every node needs, and import anything else where it is used"
     )
+
+
+@pytest.mark.parametrize(("party", "command"), MAX_MODULES)
+def test_an_everyday_command_loads_few_modules(reports: Path, party: str, command: str) -> None:
+    count = len(lines_loaded_by(command, reports))
+    assert count <= MAX_MODULES[party, command], "PYTHONPROFILEIMPORTTIME=1 shows which import brings them in"

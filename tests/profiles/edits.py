@@ -23,7 +23,8 @@ from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.when_times import DAYS
 from policy.profile.actions import Action, Ask, Wait
-from policy.profile.profile import ChangeRule, Clause, Deny, IntentRule, Profile, Tier, Written
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Clause, Deny, IntentRule, Profile, Tier, Written
 from policy.profile.setting import SETTINGS
 from policy.profile.values import NOBODY, CoinSet, Destinations, Hours, People, Value, Words
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Window, Zone

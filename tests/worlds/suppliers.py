@@ -13,8 +13,9 @@ from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
 from cluster.protocol.messages.payees import PackedDossier, PayeeProposal, PayeeReply, Payees
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import LIFE_MS, proposal_id
+from cluster.protocol.requests.payee_proposals import proposal_id
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address
 

@@ -28,7 +28,8 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.offline import Bundle, ChangeSeen
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.requests.policy_changes import roles_of, terms_of
+from cluster.protocol.requests.consenters import roles_of
+from cluster.protocol.requests.policy_changes import terms_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.peers.ages import witnessed_age
 from policy.profile.wording import elapsed, remaining

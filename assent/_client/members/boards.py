@@ -3,28 +3,27 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from typing import TypeVar
+from contextlib import suppress
+from typing import TYPE_CHECKING
 
-from assent._client.session import ClientSession
+from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members
+from assent._client.members.recorded import recorded_board, with_roster
 from assent.node import Node, process_of
-from cluster.admin.end_words import members_at_air_gapped
 from cluster.admin.member_files import board_of, read_members_file
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.member_views import AtNode, members_shown
+from cluster.admin.member_views import members_shown
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.clock import system_clock
 from cluster.process.config import read_config
-from cluster.process.control_socket import process_at
-from cluster.process.device_connection import now
-from cluster.process.party import Party, opened, own_identity_beside
+from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster
-from cluster.signer.judge.suspensions import Suspensions
+
+if TYPE_CHECKING:
+    from assent._client.session import ClientSession
 
 __all__ = [
     "RESTARTING",
@@ -38,13 +37,8 @@ __all__ = [
     "store_members_file",
 ]
 
-RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-lost"})
-"""The codes of the errors from reading a party whose process is just starting or stopping."""
 
 _CATCH_UP_S = 10.0
-_ASKS = 3
-
-_Known = TypeVar("_Known")
 
 
 def node_beside(client: DataDir) -> DataDir | None:
@@ -54,14 +48,11 @@ def node_beside(client: DataDir) -> DataDir | None:
     return device if is_beside and read_config(device).role == "node" else None
 
 
-def known_members(datadir: DataDir) -> MembersShown:
-    """Return the members as a party's process shows them, or else as its records have them. Nothing is sent."""
-    return _known(datadir, lambda: process_of(datadir).members(), _recorded_members)
-
-
 def known_board(datadir: DataDir) -> Board:
     """Return a party's links, proposals and votes, from its process or else from its records."""
-    return _known(datadir, lambda: board_of(process_of(datadir).export_members()), Party.need_board)
+    return ask_or_look_up(
+        datadir, lambda: board_of(process_of(datadir).export_members()), lambda: recorded_board(datadir)
+    )
 
 
 def present_roster(node: Node) -> Roster:
@@ -91,7 +82,7 @@ def rescuer_of(client: DataDir) -> DataDir:
 
 def store_members_file(datadir: DataDir, text: str) -> None:
     """Verify and store what is new in a members file. A client or viewer takes only the links."""
-    if _is_served(datadir):
+    if is_served(datadir):
         if read_config(datadir).role != "node":
             raise StateError(
                 "a running coordinator learns changes from the nodes; import the file on a node, or stop it first",
@@ -100,7 +91,7 @@ def store_members_file(datadir: DataDir, text: str) -> None:
         Node(datadir).members()  # an older process is reported here
         Node(datadir).import_members(text)
         return
-    with _with_roster(datadir) as party:
+    with with_roster(datadir) as party:
         board = party.need_board()
         offer = read_members_file(text, board)
 
@@ -109,7 +100,7 @@ def store_members_file(datadir: DataDir, text: str) -> None:
             board.apply(entry)
 
         takes_all = party.config.role in {"node", "person", "coordinator"}
-        accept(board, offer if takes_all else Offer(offer.links), now().wall_ms, store)
+        accept(board, offer if takes_all else Offer(offer.links), system_clock().wall_ms, store)
 
 
 def catch_up(client: ClientSession) -> MembersShown:
@@ -121,7 +112,7 @@ def catch_up(client: ClientSession) -> MembersShown:
         connection.wait(
             lambda: sync.has_greeted(machine.coordinator) or machine.coordinator in sync.unable, _CATCH_UP_S
         )
-        search, step = machine.look_for_wallets(now(), os.urandom(32))
+        search, step = machine.look_for_wallets(system_clock(), os.urandom(32))
         connection.send(step)
         connection.wait(
             lambda: (
@@ -133,46 +124,4 @@ def catch_up(client: ClientSession) -> MembersShown:
             ),
             _CATCH_UP_S,
         )
-        return members_shown(machine.board, sync, wall_ms=now().wall_ms)
-
-
-def _known(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[Party], _Known]) -> _Known:
-    """Ask a party's process, or else look in its records. Choose again if the process starts or stops meanwhile."""
-    asks_left = _ASKS
-    while True:
-        is_served = _is_served(datadir)
-        try:
-            if is_served:
-                return ask()
-            with _with_roster(datadir) as party:
-                return look_up(party)
-        except ClusterError as error:
-            asks_left -= 1
-            if error.code not in RESTARTING or not asks_left or not (is_served or _is_served(datadir)):
-                raise
-
-
-def _recorded_members(party: Party) -> MembersShown:
-    node = AtNode(_suspended(party)) if party.config.role == "node" else None
-    shown = members_shown(party.need_board(), node=node, wall_ms=now().wall_ms)
-    is_air_gapped = any(record.kind == "visit" for record in party.standing)
-    return members_at_air_gapped(shown) if is_air_gapped else shown
-
-
-def _is_served(datadir: DataDir) -> bool:
-    return read_config(datadir).role in {"node", "coordinator"} and bool(process_at(datadir.control_socket))
-
-
-@contextmanager
-def _with_roster(datadir: DataDir) -> Iterator[Party]:
-    with opened(datadir) as party:
-        party.need_roster()
-        yield party
-
-
-def _suspended(party: Party) -> set[bytes]:
-    suspensions = Suspensions(party.need_roster())
-    for record in party.standing:
-        if record.kind in {"suspended", "resumed"}:
-            suspensions.apply(read(record))
-    return suspensions.keys
+        return members_shown(machine.board, sync, wall_ms=system_clock().wall_ms)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from assent._client.members.boards import known_members
+from assent._client.members.known import known_members
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir

@@ -21,8 +21,7 @@ from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.tails import ATTEMPT_LIFE
 from cluster.protocol.records.payments import AttemptRecord, PaymentOutput
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
-from policy.explaining.prose_words import counted
-from policy.profile.wording import sats
+from policy.profile.wording import counted, sats
 from taproot import OutPoint, Spend
 
 __all__ = [

@@ -6,14 +6,13 @@ They come from a coordinator's list, and a stolen client can sign any request. S
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from assent._client.activity import fetch_activity
 from assent._client.payment_state.model import fingerprint
-from assent._client.payments.order import Order
 from assent._client.payments.wording import shown_txid
-from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from chain.source import ChainTx
@@ -22,6 +21,10 @@ from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from taproot import CHANGE, OutPoint, Spend
+
+if TYPE_CHECKING:
+    from assent._client.payments.order import Order
+    from assent._client.session import ClientSession
 
 __all__ = [
     "SIGNED_ELSEWHERE",

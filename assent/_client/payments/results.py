@@ -14,6 +14,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
 from assent._client.payment_state.sources import source_name
+from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
     NEEDS_INTENT,
@@ -56,14 +57,6 @@ class Outcome(StrEnum):
     ALREADY_PAID = "already_paid"
     PENDING = "pending"
     NOT_PAID = "not_paid"
-
-
-class OutputInfo(Struct, frozen=True):
-    """A payee. `address` is None for a script without one, and `name` is unverified."""
-
-    address: str | None
-    sats: int
-    name: str
 
 
 class AttemptInfo(Struct, frozen=True):

@@ -10,9 +10,8 @@ from assent._client.payment_state.sources import source_name
 from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
-from policy.explaining.prose_words import counted
 from policy.judging.tags import OWNER_NO
-from policy.profile.wording import sats
+from policy.profile.wording import counted, sats
 from taproot import Network, script_to_address
 from taproot.spend import offer_of
 

@@ -5,15 +5,19 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import ClassVar
 
+from assent._client.signing.awaited_words import (
+    awaited_line,
+    carry_advice,
+    lacking_view,
+)
 from assent.events import Event, Level
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
-from cluster.protocol.requests.still_needed import NO_QUORUM, StillNeeded
 from cluster.protocol.requests.subject import request_number
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_FRESH, CHAIN_TAGS, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
 
 ABSENCES = {
     "unreachable": "cannot be reached",
@@ -28,18 +32,11 @@ APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 IN_THE_APP = "approve it in the app"
 """What a phone's owner does instead of running `assent approve`."""
 
-_DELAY_ENDS = "the policy's delay ends at"
-
 
 def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
     reasons = reason_codes(codes)
     return f"{text} ({', '.join(reasons)})" if reasons else text
-
-
-def lacking_view(codes: Collection[str]) -> str:
-    """Return what a node lacks that cannot judge a request yet. After a restart, that is usually its clock."""
-    return f"{'a confirmed clock or ' * (CHAIN_FRESH in codes)}a fresh view of the chain"
 
 
 def needs_owner(codes: Collection[str]) -> bool:
@@ -57,34 +54,6 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_
         return f"the approvers in {node}'s policy: {command} on each approver's device"
     owner = f"{IN_THE_APP} on {node}, and {command}" if is_phone else f"{command} on {node} and"
     return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
-
-
-def carry_advice(request_id: str) -> str:
-    """Return the command that takes a request to an air-gapped signer."""
-    return f"run `assent offline carry {request_id[:16]} --out FOLDER`, with a folder on a USB drive"
-
-
-def delay_text(ends_ms: int) -> str:
-    """Return the sentence that says when a policy's delay ends."""
-    return f"{_DELAY_ENDS} {local_date(ends_ms)}"
-
-
-def is_only_delay(awaited: str) -> bool:
-    """Return True if a text from `still_text` or `awaited_text` names nobody who must act. A delay comes last."""
-    return awaited.startswith(_DELAY_ENDS)
-
-
-def awaited_line(awaited: str, lead: str = "still needed") -> str:
-    """Introduce what a request waits for, with `lead` if somebody must act. Stored and relayed, it is only text."""
-    if awaited.startswith(NO_QUORUM):
-        return awaited
-    return f"{'only time is still needed' if is_only_delay(awaited) else lead}: {awaited}"
-
-
-def still_text(still: StillNeeded) -> str:
-    """Return who must still act on a request, and when its delay ends."""
-    delay = delay_text(still.delay_ends_ms) if still.delay_ends_ms else ""
-    return "; ".join(filter(None, (still.text, delay)))
 
 
 def _short(request_id: bytes) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import dry_run
-from cluster.admin.forbidden_outputs import payee_tags, refused_alone
+from cluster.admin.refused_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision

@@ -4,18 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from assent._client.signing.events import (
-    ABSENCES,
-    APPROVER_CODES,
-    IN_THE_APP,
-    carry_advice,
-    delay_text,
-    lacking_view,
-    needs_owner,
-    with_codes,
-)
+from assent._client.signing.awaited_words import carry_advice, delay_text, lacking_view
+from assent._client.signing.events import ABSENCES, APPROVER_CODES, IN_THE_APP, needs_owner, with_codes
 from cluster.devices.client_views import NodeView
-from cluster.process.device_connection import now
+from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import (
@@ -59,7 +51,7 @@ def status_of(node: NodeView) -> str:
 
 def clock_problem(node: NodeView) -> str:
     """Say by how much a node's clock is wrong, or return ""."""
-    off_ms = node.clock_off_ms(now().wall_ms)
+    off_ms = node.clock_off_ms(system_clock().wall_ms)
     return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
 
 

@@ -7,6 +7,7 @@ from typing import Protocol
 
 from msgspec import Struct, to_builtins
 
+from assent._client.signing.awaited_words import is_only_delay, lacking_view, still_text
 from assent._client.signing.events import (
     APPROVER_CODES,
     ActsAwaited,
@@ -28,10 +29,7 @@ from assent._client.signing.events import (
     RequestIdentified,
     RoundTripNeeded,
     SignersAwaited,
-    is_only_delay,
-    lacking_view,
     needs_owner,
-    still_text,
     with_codes,
 )
 from assent._client.signing.phones import by_device
@@ -39,7 +37,7 @@ from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIE
 from assent._client.signing.verdict_words import clock_problem, owners_advice, status_of, waits_for
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
-from cluster.process.device_connection import now
+from cluster.process.clock import system_clock
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
@@ -159,7 +157,7 @@ class Verdicts:
     def missing_nodes(self, view: SigningView) -> list[Event]:
         """Return `[NodesAwaited]` the first time that signing is blocked by unreachable nodes, and otherwise `[]`."""
         away = self.reached("unreachable")
-        if not away or not view.open or view.is_over(now().wall_ms):
+        if not away or not view.open or view.is_over(system_clock().wall_ms):
             return []
         if self.names(Decision.REFUSE) and not self.have_answered():
             return []  # the others may refuse too, and then nobody needs to fetch a device
@@ -342,7 +340,7 @@ class Verdicts:
         if node.reach == "misbehaved":
             return NodeMisbehaved(name)
         if node.verdict is None:
-            if off_ms := node.clock_off_ms(now().wall_ms):
+            if off_ms := node.clock_off_ms(system_clock().wall_ms):
                 return ClockWrong(name, off_ms)
             return (NodeIncompatible if node.reach == "version-mismatch" else NodeAbsent)(name, node.reach)
         decision, codes = node.verdict.decision, reason_codes(node.verdict.codes)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
-from assent._client.payments.request_ids import PaymentRequest
 from cluster.errors import UsageError, one_line
 from policy.profile.wording import shown
+
+if TYPE_CHECKING:
+    from assent._client.payments.request_ids import PaymentRequest
 
 __all__ = ["Found", "found_proposal", "id_digits", "no_open_request", "unknown_id"]
 

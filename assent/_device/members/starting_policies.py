@@ -16,7 +16,7 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from assent._device.policies.policies import difference_lines
+from assent._device.policies.differences import difference_lines
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent.node import Node

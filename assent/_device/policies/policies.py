@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from typing import ClassVar
 
+from assent._device.policies.differences import difference_lines
 from assent._device.policies.profile_files import profile_of, profiles_of, wall_ms
 from assent.events import Event, Level, Progress
 from assent.node import Node
@@ -40,7 +41,6 @@ __all__ = [
     "active_texts",
     "change_waits",
     "compare_with_active",
-    "difference_lines",
     "policy_for",
     "removes_rescue",
     "set_policy",
@@ -96,18 +96,6 @@ class StoredPolicyInvalid(Event, frozen=True):
     def describe(self) -> str:
         """Return a warning that the stored policy cannot be compared with the new profile, with the reason."""
         return f"cannot compare with the stored policy: {self.reason}"
-
-
-def difference_lines(
-    direction: str, changes: Sequence[Difference], old: str = "the active policy"
-) -> list[str]:
-    """Format the comparison of two policies as a summary line, followed by one line for each difference."""
-    summaries = {"same": "the same", "both": "looser and tighter", "first": "there is none yet"}
-    rows = [f"compared with {old}: {summaries.get(direction, direction)}"]
-    for change in changes:
-        position = f" (line {change.line})" if change.line else ""
-        rows.append(f"  {change.direction}: {one_line(change.text)}{position}")
-    return rows
 
 
 def policy_for(wallet: str, policies: Sequence[PolicyShown]) -> PolicyShown | None:

@@ -32,7 +32,8 @@ from cluster.protocol.requests.policy_changes import impossible_consents, rule_o
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare
-from policy.profile.profile import ChangeRule, Profile
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Profile
 from policy.profile.wording import duration, shown
 from taproot import Network
 from taproot.scripts import address_to_script

@@ -14,7 +14,7 @@ from typing import Any, ClassVar
 
 from assent._device.processes.program import started
 from assent._device.processes.run_log import errors_in, first_error, lines_after
-from assent._device.renewal.retiring import stop_retired
+from assent._device.renewal.old_node import stop_retired
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir

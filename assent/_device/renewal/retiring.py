@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import threading
 from collections.abc import Iterator
@@ -10,16 +9,15 @@ from contextlib import contextmanager, suppress
 from typing import ClassVar
 
 from assent._device.locating import RETIRED, SUCCESSOR
+from assent._device.renewal.old_node import stop_retired
 from assent._device.renewal.renewal import is_due, reconnection_steps, retirement, take_over
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.control_socket import process_at
 
-__all__ = ["advance", "is_renewing", "stop_retired", "watching"]
+__all__ = ["advance", "is_renewing", "watching"]
 
 LOOK_S = 3.0
-STOP_S = 20.0
 
 
 class RenewalNews(Event, frozen=True):
@@ -74,14 +72,3 @@ def watching(progress: Progress, datadir: DataDir) -> Iterator[threading.Event]:
     finally:
         stop.set()
         thread.join()
-
-
-def stop_retired(datadir: DataDir) -> bool:
-    """Stop the node of a device's old seed phrase, and return True if it was running."""
-    retired = datadir.beside(RETIRED)
-    if not (pid := process_at(retired.control_socket)):
-        return False
-    with suppress(ProcessLookupError):
-        os.kill(pid, signal.SIGTERM)
-    retired.lock(STOP_S).release()
-    return True

@@ -12,7 +12,6 @@ from typing import TypeVar
 
 import click
 
-from assent._client.backend.backend import check_backend
 from assent._client.values import duration_s
 from assent._device.approvals import find_matter
 from assent._device.channels.member_backup import GIVEN_UP, back_up_when_made, backup_path
@@ -22,7 +21,6 @@ from assent._device.node_settings import use_settings
 from assent.cli.call import Call
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows
-from assent.cli.money.backend_urls import Credentials, backends_of
 from assent.cli.output import words_table
 from assent.cli.owner import owner_signer
 from assent.cli.unreviewed import acknowledge_channels
@@ -165,6 +163,9 @@ class _Approval:
         return self._backup()
 
     def _with_backend(self, config: Config, needs: MemberNeeds) -> Config:
+        from assent._client.backend.backend import check_backend
+        from assent.cli.money.backend_urls import Credentials, backends_of
+
         client = read_config(self._call.locate("client"))
         # Without the client's proxy, its server would learn this machine's address.
         usual = "; ".join(map(backend_text, client.chain)) if client.socks in {"", config.socks} else ""

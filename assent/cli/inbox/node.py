@@ -18,7 +18,6 @@ from assent.cli.prompts import after_approval
 from assent.cli.request_rows import after_rejection, approval_rows, carry_rows, people_in, spend_rows_of
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.late_replies import check_refusal, require_open
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import (
     Approvals,
@@ -30,7 +29,6 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.process.lending import stored_token
 
 __all__ = ["answer", "show"]
 
@@ -56,6 +54,8 @@ def answer(call: Call, reply: Reply) -> None:
             return
     reply.member.require_none()
     if isinstance(found.entry, PayeeProposed):
+        from cluster.admin.late_replies import require_open
+
         require_open(found.entry, consent=reply.approves)
     if isinstance(found.entry, MemberChange):
         from assent.cli.member.voting import as_voter
@@ -71,6 +71,8 @@ def answer(call: Call, reply: Reply) -> None:
 
 
 def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None:
+    from cluster.process.lending import stored_token
+
     matter, number, interactive = found.entry, reply.number, call.passphrase.asks
     for text, level in matter_rows(matter, people_in(members_if_known(node.datadir))):
         call.output.talk(text, level)
@@ -122,6 +124,8 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
     result, approvals = node.refuse(matter.id), _approvals_now(node, matter)
     if isinstance(result.about, PayeeProposed):
+        from cluster.admin.late_replies import check_refusal
+
         check_refusal(result.about)
     _print_result(call.output, result, approvals, "refused", Level.REFUSAL)
     if isinstance(matter, RequestShown):

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from assent._client.signing.events import awaited_line, carry_advice, still_text
+from assent._client.signing.awaited_words import awaited_line, carry_advice, still_text
 from assent._device.inbox.at_node import NodeInbox
 from assent.cli.entry_rows import payee_entry, to_answer
-from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
 from assent.cli.request_rows import people_in, request_rows
@@ -69,6 +68,8 @@ def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, 
 
 def member_text(change: MemberChange) -> str:
     """Return a change of members that waits for the reader."""
+    from assent.cli.member.screens import change_text
+
     return f"{change_text(change, with_advice=False)}\n{to_answer(change.id)}"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from msgspec.structs import asdict
 
@@ -16,10 +17,8 @@ from assent._client.channels.payments.choosing import (
     quote,
 )
 from assent._client.channels.payments.orders import channel_order
-from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
-from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payees import PayeeList
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import on_wallet, synced_earlier
@@ -28,7 +27,6 @@ from assent._client.payments.results import PaymentResult
 from assent._client.payments.wording import msats
 from assent.cli.call import Call
 from assent.cli.channel_wallets import only_payer
-from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
@@ -37,6 +35,9 @@ from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.destinations import names_invoice
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.records.payments import PaymentKind
+
+if TYPE_CHECKING:
+    from assent._client.lightning.payment import InvoicePayment
 
 __all__ = ["InvoiceOptions", "choose_half", "pay_over_lightning"]
 
@@ -105,6 +106,8 @@ def pay_over_lightning(
     dry_run: bool,
 ) -> None:
     """Pay the invoice or the source of `asked`, or else the order's own invoice: through channels, or by a swap."""
+    from assent._client.lightning.payment import InvoicePayment
+
     check_options(order, asked)
     network, via, cap_msat = command.wallet.book.wallet.network, options.via, options.max_fee_msat
     order, is_named = replace(order, kind=PaymentKind.INVOICE), bool(options.wallet)
@@ -126,6 +129,8 @@ def pay_over_lightning(
 
 
 def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
+    from assent._client.channels.payments.paying import pay_by_channel
+
     if dry_run:
         print_quote(call.output, quote(command, order), is_link=bool(order.links))
         return
@@ -173,6 +178,9 @@ def _print_receipt(output: Output, result: PaymentResult, *, is_link: bool) -> N
 
 
 def _by_swap(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
+    from assent._client.lightning.payment import pay_invoice
+    from assent.cli.lightning.swap_view import swap_facts
+
     if dry_run:
         planner = payment.planner(command.wallet)
         synced_earlier(command.wallet, planner.order)

@@ -32,8 +32,8 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     Examples:
       assent member forget-old-words
     """
+    from assent._device.renewal.old_node import stop_retired
     from assent._device.renewal.renewal import check_forgettable, delete_retired
-    from assent._device.renewal.retiring import stop_retired
     from assent.cli.owner import confirm
     from cluster.protocol.members.holders import LIMIT
 

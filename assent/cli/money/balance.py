@@ -18,7 +18,6 @@ from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
-from assent._client.wallets import running_channel_wallets
 from assent.cli.call import Call, common
 from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
 from assent.cli.money.options import is_relayed, wallet_option, watching
@@ -68,6 +67,8 @@ def balance(call: Call, *, wallet: str) -> None:
 
 def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
     """Return the balances of the other channel wallets, on a device that has no client."""
+    from assent._client.wallets import running_channel_wallets
+
     balances = {}
     for name in sorted(set(running_channel_wallets(call.locate("client"))) - {own}):
         try:

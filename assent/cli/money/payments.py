@@ -11,7 +11,8 @@ from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, 
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import RULED_OUT, msats
-from assent._client.signing.events import awaited_line, is_only_delay, with_codes
+from assent._client.signing.awaited_words import awaited_line, is_only_delay
+from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
 from assent.cli.call import Call, common, passphrase_options

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
+from assent._device.policies.differences import difference_lines
 from assent._device.policies.policies import (
     active_policy,
     change_waits,
     compare_with_active,
-    difference_lines,
     removes_rescue,
     set_policy,
 )

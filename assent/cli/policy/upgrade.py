@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from assent._device.policies.policies import change_waits, difference_lines
+from assent._device.policies.differences import difference_lines
+from assent._device.policies.policies import change_waits
 from assent._device.policies.upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
 from assent._device.policies.upgrade_words import edit_words
 from assent.cli.call import Call, common, passphrase_options

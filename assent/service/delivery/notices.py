@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
-from assent._client.signing.events import APPROVER_CODES, awaited_line, needs_owner
+from assent._client.signing.awaited_words import awaited_line
+from assent._client.signing.events import APPROVER_CODES, needs_owner
 from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from assent.service.delivery.posting import event_body
 from assent.service.late_deposits import late_deposit_advice

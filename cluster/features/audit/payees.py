@@ -13,11 +13,12 @@ from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook, read_proposal
 from cluster.protocol.requests.payee_proposals import demands_of, needs_owner
-from cluster.protocol.requests.policy_changes import may_send, rule_of
+from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.roster.roster import Roster
-from policy.profile.profile import ChangeRule
+from policy.profile.change_rule import ChangeRule
 
 
 class AddedPayees:

@@ -136,6 +136,11 @@ class DataDir:
         return self.path / "shown-ids"
 
     @property
+    def joining_file(self) -> Path:
+        """The progress of a node's or an approver's unfinished `assent start` or `assent join`."""
+        return self.path / "joining"
+
+    @property
     def pending_file(self) -> Path:
         """The file that exists while this party has been invited to a cluster, but is not a member yet."""
         return self.path / "pending"

@@ -25,9 +25,9 @@ from cluster.protocol.messages.payees import (
     Payees,
     PayeeState,
 )
-from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook, digest_of, is_lasting
-from cluster.protocol.requests.payee_proposals import LIFE_MS, MAX_OPEN, check_proposal, proposal_id
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, check_proposal, proposal_id
 from cluster.protocol.roster.roster import Roster
 
 RETRY_MS = 4_000

@@ -4,31 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.epoch import Epoch
+from cluster.protocol.members.key_holders import KeyHolders
 from cluster.protocol.members.limit import LIMIT as LIMIT  # noqa: PLC0414
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.members.targets import Target, first_target
-
-
-class KeyHolders(Struct, frozen=True):
-    """The nodes that hold a wallet's key now and after a change, and how many of them can spend together."""
-
-    wallet: str
-    before: tuple[str, ...]
-    t_before: int
-    after: tuple[str, ...]
-    t_after: int
-
-    def __str__(self) -> str:
-        now = f" (now {self.t_before} of {', '.join(self.before)})" if self.before else ""
-        return (
-            f"wallet {self.wallet} will be held by {', '.join(self.after)}; any {self.t_after} of these "
-            f"{len(self.after)} together can spend everything{now}"
-        )
 
 
 def epoch_after(board: Board, edits: Edits) -> Epoch:

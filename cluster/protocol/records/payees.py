@@ -19,3 +19,7 @@ class PayeeTimed(Body, frozen=True):
     proposal_id: Bytes32
     since_ms: Millis
     sure: bool
+
+
+LIFE_MS = 30 * 24 * 3_600_000
+"""The longest time from a proposal's date to its expiry."""

@@ -26,9 +26,9 @@ from cluster.protocol.messages.payees import (
     PayeeState,
 )
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
-from cluster.protocol.requests.payee_proposals import LIFE_MS, check_proposal, proposal_id, rule_in
-from cluster.protocol.requests.policy_changes import may_send, roles_of
+from cluster.protocol.records.payees import LIFE_MS, PayeeStatement, PayeeTimed
+from cluster.protocol.requests.consenters import may_send, roles_of
+from cluster.protocol.requests.payee_proposals import check_proposal, proposal_id, rule_in
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 

@@ -7,15 +7,13 @@ from collections.abc import Collection, Iterator
 from cluster.protocol.inputs.proposed_payees import check_address, check_name, is_descriptor
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.payees import Demand, PayeeProposal, PayeeReport
-from cluster.protocol.requests.policy_changes import may_send
+from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
-from policy.profile.profile import ChangeRule
+from policy.profile.change_rule import ChangeRule
 from policy.profile.values import People
 from taproot import Network
-
-LIFE_MS = 30 * 24 * 3_600_000
-"""The longest time from a proposal's date to its expiry."""
 
 AHEAD_MS = 10 * 60_000
 """How far a proposal's date may be ahead of the reader's clock."""

@@ -12,12 +12,14 @@ from typing import TYPE_CHECKING
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
 from cluster.protocol.messages.tails import Tail, bound_id
+from cluster.protocol.requests.consenters import may_send as may_send  # noqa: PLC0414
 from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
+from policy.profile.change_rule import ChangeRule
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists, payees_digest
-from policy.profile.profile import ANY_NODE, ChangeRule, Profile
+from policy.profile.profile import Profile
 from policy.profile.wording import duration
 
 if TYPE_CHECKING:
@@ -84,24 +86,6 @@ class Consent:
 def rule_of(profile: Profile) -> ChangeRule:
     """Return the consents and waiting time needed to loosen a profile, including any that its parent profile needs."""
     return profile.change if profile.base is None else profile.change.over(rule_of(profile.base))
-
-
-def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:
-    """Return the roles of a node or approver in the roster, or nothing for anyone else."""
-    node = roster.node(identity)
-    if node is not None:
-        return (node.role,)
-    return next((person.roles for person in roster.people if person.identity == identity), ())
-
-
-def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
-    """Return True if `who` may consent to (`yes`) or cancel a policy change. Anyone whose consent is needed may
-    also cancel, as may the roles in `rule.cancel`.
-    """
-    if not yes and ANY_NODE in rule.cancel and roster.node(who) is not None:
-        return True
-    asked = set(rule.nodes) if roster.node(who) is not None else {role for role, _ in rule.people.groups}
-    return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
 
 
 def impossible_consents(rule: ChangeRule, roster: Roster) -> str:

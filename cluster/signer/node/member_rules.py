@@ -12,7 +12,8 @@ from functools import reduce
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.statements import Answer, Edits, Member, NodeEdits
 from cluster.protocol.requests.policy_changes import missing_consents, rule_of
-from policy.profile.profile import ChangeRule, Profile
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Profile
 
 
 @dataclass(frozen=True, slots=True)

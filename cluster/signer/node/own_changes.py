@@ -27,13 +27,13 @@ from cluster.protocol.records.changes import (
     ConsentRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.policy_changes import (
     Consent,
     Terms,
     consent_in,
     describe_destinations,
     destinations_between,
-    may_send,
     missing_consents,
     rule_of,
 )
@@ -43,8 +43,8 @@ from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
+from policy.profile.change_rule import ChangeRule
 from policy.profile.payee_lists import NO_PAYEES
-from policy.profile.profile import ChangeRule
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations

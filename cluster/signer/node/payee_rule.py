@@ -21,6 +21,7 @@ from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, demands_of, needs_owner
 from cluster.protocol.requests.payee_words import (
@@ -28,7 +29,7 @@ from cluster.protocol.requests.payee_words import (
     LAST_APPROVAL,
     OWN_CHANGE,
 )
-from cluster.protocol.requests.policy_changes import may_send, rule_of
+from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
@@ -36,7 +37,8 @@ from cluster.signer.node.own_changes import Changes
 from cluster.signer.node.payee_texts import WithPayee, paying_tiers, place_of, with_proposed
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
-from policy.profile.profile import ChangeRule, Profile
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import Profile
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,10 +17,10 @@ from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeRep
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import PayeeTimed
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_proposals import rule_in
 from cluster.protocol.requests.payee_words import LAST_APPROVAL, describe_payee, headline
-from cluster.protocol.requests.policy_changes import may_send
 from cluster.signer.judge.profiles import texts_of
 from cluster.signer.node.payee_rule import PayeeRule, Surroundings
 from cluster.signer.node.payee_texts import is_among, with_proposed

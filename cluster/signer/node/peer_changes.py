@@ -17,14 +17,13 @@ from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeAnswered, ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.policy_changes import (
     MAX_LISTED_CHARS,
     Reading,
     Terms,
     describe_change,
-    may_send,
     read_change,
-    roles_of,
     terms_of,
 )
 from cluster.protocol.roster.roster import Roster

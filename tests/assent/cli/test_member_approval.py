@@ -171,7 +171,7 @@ def test_the_defaults_are_the_client_s_backend_and_a_loopback_port(approve, data
     write_private(datadir.config_file, write_config(Config("node", "node0", "mainnet")))
     report = SimpleNamespace(where="", tip=SimpleNamespace(height=1), warnings=())
     monkeypatch.setattr("assent.cli.call.Call.locate", lambda call, role="": client if role else datadir)
-    monkeypatch.setattr(member, "check_backend", lambda *_: report)
+    monkeypatch.setattr("assent._client.backend.backend.check_backend", lambda *_: report)
     monkeypatch.setattr(member, "check_port", lambda *_: None)
     approve(typed=("yes", "unreviewed", "", *(() if socks else ("", "1btc", "", "", ""))))
     config = read_config(datadir)

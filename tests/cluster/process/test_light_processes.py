@@ -16,6 +16,13 @@ WALLETS = (
     "cluster.process.ownership, assent.cli.wallet_list, assent._client.records, cluster.admin.wallet_facts"
 )
 NEVER_LOADED = {"asyncio", "cryptography", "http.client", "ssl"}
+LATE_IN_COMMANDS = {"assent._client.members.recorded", "assent._client.session", "assent._client.wallets"}
+
+
+def loaded_with(modules: str) -> set[str]:
+    code = f"import sys, {modules}; print(*sys.modules)"
+    process = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    return set(process.stdout.split())
 
 
 @pytest.mark.parametrize(
@@ -36,6 +43,17 @@ NEVER_LOADED = {"asyncio", "cryptography", "http.client", "ssl"}
     ],
 )
 def test_only_what_is_used_is_loaded(modules: str, unused: set[str]) -> None:
-    code = f"import sys, {modules}; print(*sys.modules)"
-    process = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert not unused & set(process.stdout.split())
+    assert not unused & loaded_with(modules)
+
+
+@pytest.mark.parametrize(
+    ("modules", "needed"),
+    [
+        ("assent.service.commands", LATE_IN_COMMANDS),
+        ("assent.cli.device_run", {"assent._client.members.recorded"}),
+        ("assent.ui.dashboard", LATE_IN_COMMANDS | {"cluster.devices.person", "cluster.io.settings.files"}),
+    ],
+)
+def test_a_lasting_process_starts_with_what_commands_import_late(modules: str, needed: set[str]) -> None:
+    """By the time that it needs this code, an upgrade may have replaced the files."""
+    assert needed <= loaded_with(modules)

@@ -16,7 +16,8 @@ from policy.explaining.reference_text import EXAMPLE
 from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import TAGS
 from policy.profile.actions import Action, Ask, Wait
-from policy.profile.profile import ChangeRule, IntentRule, Profile
+from policy.profile.change_rule import ChangeRule
+from policy.profile.profile import IntentRule, Profile
 from policy.profile.setting import SETTINGS
 from policy.profile.values import CoinSet, Hours, People
 from policy.profile.windows import Calendar, Lifetime, Period, Rolling

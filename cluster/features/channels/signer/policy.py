@@ -11,9 +11,9 @@ from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
+from policy.profile.change_rule import ChangeRule
 from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE
 from policy.profile.oracles import MAX_AGE_MS, OracleRule
-from policy.profile.profile import ChangeRule
 from policy.profile.wording import duration, rate, sats
 
 _BUILT_IN = """\

@@ -14,7 +14,8 @@ from cluster.features.phone.device.approval_table import approval_table
 from cluster.features.phone.device.policy_sentences import policy_sentences
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.describing import lines
-from cluster.protocol.members.holders import KeyHolders, key_holders
+from cluster.protocol.members.holders import key_holders
+from cluster.protocol.members.key_holders import KeyHolders
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.public_part import PublicPart
 from policy.linting.membership import Membership, Signer

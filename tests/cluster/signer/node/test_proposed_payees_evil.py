@@ -18,9 +18,9 @@ from cluster.protocol.messages.payees import MAX_WORDS, Demand, PackedDossier, P
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_book import MAX_RECENT, PayeeBook
-from cluster.protocol.requests.payee_proposals import LIFE_MS
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.payee_texts import with_proposed
 

@@ -47,8 +47,8 @@ def test_a_node_is_told_and_so_are_the_others(
     alarms = [notice.code for notice in world.seats["node0"].told]
     assert alarms.count("clock-wrong") == 1
 
-    monkeypatch.setattr("assent._client.signing.verdicts.now", lambda: world.now)
-    monkeypatch.setattr("assent._client.signing.verdict_words.now", lambda: world.now)
+    monkeypatch.setattr("assent._client.signing.verdicts.system_clock", lambda: world.now)
+    monkeypatch.setattr("assent._client.signing.verdict_words.system_clock", lambda: world.now)
     view = world.request(wallet, payment(wallet))
     world.run(ms=3_000)
     verdicts = Verdicts(world.roster)
