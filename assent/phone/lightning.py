@@ -43,14 +43,13 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
+from cluster.protocol.messages.tails import SHOWN_ADDRESS, TAIL_REVISION
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 from cluster.protocol.requests.wallet_payloads import Failed, Payload
-from taproot.invoices import read_invoice
 
 __all__ = ["DeviceLightning", "Fetched", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
 
@@ -102,7 +101,7 @@ class DeviceLightning:
         """Answer a request that came by the wallet `name`."""
         if isinstance(wish, payloads.GetLightning):
             names = list(stored_channel_wallets(self.datadir))[:MAX_CHANNEL_WALLETS]
-            shown = (_fitting(self._overview(holder, wish), _MOST_BYTES // len(names)) for holder in names)
+            shown = (_fitting(self._overview(holder), _MOST_BYTES // len(names)) for holder in names)
             return payloads.LightningShown(tuple(shown))
         if isinstance(wish, payloads.QuoteInvoice):
             with self._opened(name) as (_, wallet):
@@ -117,11 +116,7 @@ class DeviceLightning:
                     return self._pay(client, wallet, wish)
                 case payloads.GetChannelPayment():
                     info = payment_with_id(wallet, bytes.fromhex(wish.payment))
-                    if info.channel is not None and not _can_show(info, wish):
-                        raise UsageError(
-                            "only the first device's terminal can show this payment", code="unknown-payment"
-                        )
-                    return self._payment_shown(info, wish)
+                    return self._payment_shown(info)
                 case payloads.MakeInvoice():
                     if theft := theft_warning(wallet):  # the answer has no place for a warning
                         raise Refused(theft, code="wallet-unsafe")
@@ -143,14 +138,14 @@ class DeviceLightning:
             cancel_invoice(client, wallet, invoice.payment_hash)
         return find_invoice(wallet, invoice.payment_hash)
 
-    def _overview(self, holder: str, wish: payloads.GetLightning) -> payloads.LightningWalletShown:
+    def _overview(self, holder: str) -> payloads.LightningWalletShown:
         sendable_msat = receivable_msat = None
         with suppress(ClusterError):  # the list of channels says why
             fetched = fetch_channel_wallet(self.datadir, self.keys, holder)
             sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
         with self._opened(holder) as (_, wallet):
             newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
-            payments = tuple(self._payment_shown(info, wish) for info in newest if _can_show(info, wish))
+            payments = tuple(self._payment_shown(info) for info in newest if info.channel is not None)
             invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
         return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
 
@@ -199,7 +194,7 @@ class DeviceLightning:
             if stored := wallet.ledger.index.with_key(key):
                 info = payment_with_id(wallet, stored)
                 if info.channel is not None and info.channel.invoice == wish.invoice:
-                    return self._payment_shown(info, wish)
+                    return self._payment_shown(info)
         try:
             order = Order(
                 PaymentKind.INVOICE,
@@ -224,9 +219,7 @@ class DeviceLightning:
         [result] = accept(
             wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)], CHANNEL_INTAKE
         )
-        return (
-            failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment, wish)
-        )
+        return failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment)
 
     def _check_allowance(self, wallet: SyncedWallet) -> None:
         """Raise Refused if the device has so many unpaid payments that it could use up the client's requests."""
@@ -246,7 +239,7 @@ class DeviceLightning:
     def _key(self, random: bytes) -> str:
         return f"{self.device or 'dashboard'}-{random.hex()}"
 
-    def _payment_shown(self, info: PaymentInfo, wish: Payload) -> payloads.ChannelPaymentShown:
+    def _payment_shown(self, info: PaymentInfo) -> payloads.ChannelPaymentShown:
         if info.channel is None:
             raise UsageError(f"payment {info.id[:12]} does not use channels", code="unknown-payment")
         shown = payloads.ChannelPaymentShown(
@@ -262,7 +255,7 @@ class DeviceLightning:
             request_id=info.request_id,
             number=info.number if is_own(info, self.device) else None,
         )
-        if info.source and READS_BLINDED.get(wish) and not info.source.startswith("offer:"):
+        if info.source and not info.source.startswith("offer:"):
             return SHOWN_ADDRESS.put(shown, info.source, [TAIL_REVISION])
         return shown
 
@@ -284,13 +277,6 @@ def _fitting(shown: payloads.LightningWalletShown, most_bytes: int) -> payloads.
     while shown.payments and len(encode(shown)) > most_bytes:
         shown = replace(shown, payments=shown.payments[:-1])
     return shown
-
-
-def _can_show(info: PaymentInfo, wish: payloads.AboutPayments) -> bool:
-    """Return True if the device can read the payment's invoice. One that it cannot would spoil the whole answer."""
-    if info.channel is None:
-        return False
-    return READS_BLINDED.get(wish) or not read_invoice(info.channel.invoice).is_blinded
 
 
 def _preimage(info: PaymentInfo) -> str | None:

@@ -27,9 +27,7 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
-    ChannelsShown,
     GetAbilities,
-    GetChannels,
 )
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
@@ -110,12 +108,9 @@ class Holdings:
 
     def channels(self, name: str, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
-        known, now_ms = self._channels, time.time_ns() // 1_000_000
-        if fresh and not known.gets_abilities:
-            known.note(ask(self.service, name, GetChannels(), ChannelsShown), now_ms)
-        if fresh and known.wants_abilities(now_ms):
-            with known.asking(now_ms):
-                known.note_abilities(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
+        if fresh:
+            now_ms = time.time_ns() // 1_000_000
+            self._channels.note_abilities(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
         return self._channels.facts()
 
     def alarms(self) -> Facts:

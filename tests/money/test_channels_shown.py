@@ -23,12 +23,11 @@ from worlds.shown_channels import ScriptedHost, add_channel_wallet
 import assent
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.phone.channels import abilities_shown, unanswered
+from assent.phone.channels import abilities_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
-from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
@@ -203,17 +202,6 @@ def test_a_phone_that_is_no_member_sees_the_channels(tmp_path, monkeypatch, caps
     host.status = None
     faulty = {**wallet, "fault": "channel-host-unreachable", "abilities": None}
     assert app.act("channels", fresh=True)["wallets"] == [faulty]
-
-
-def test_an_older_first_device_still_lists_the_channels_and_is_seldom_asked_for_more():
-    known = KnownChannels()
-    known.note(unanswered(["channels"], "not-running"), 0)
-    with known.asking(0):
-        raise assent.PeerError("busy", code="service-busy")
-    assert known.wants_abilities(9_000)
-    with known.asking(0):
-        raise assent.PeerError("too old", code="upgrade-needed")
-    assert known.facts()["wallets"] and not known.wants_abilities(9_000) and known.wants_abilities(300_000)
 
 
 WITHOUT = """

@@ -27,8 +27,6 @@ from cluster.errors import PeerError, UsageError
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.invoice_payloads import (
-    GetChannelPayment,
-    GetLightning,
     QuoteSource,
     SourceQuoted,
 )
@@ -251,14 +249,6 @@ def test_a_silent_payee_delays_no_cancel_and_no_other_device(purse, server, way)
     finally:
         over.set()
         slow.exception()
-
-
-def test_an_older_phone_gets_only_what_it_can_read(phone, shop, server):
-    by_offer, by_address = (pay(phone, quote(phone, to))["payment"] for to in (shop.offer(), server.address))
-    [shown] = phone.service.answer("vault", GetLightning()).wallets[0].payments
-    assert (shown.id, shown.ext) == (by_address, ())
-    with raises_code(UsageError, "unknown-payment"):
-        phone.service.answer("vault", GetChannelPayment("channels", by_offer))
 
 
 def test_a_freeze_after_the_review_pays_nothing_and_a_thaw_allows_a_new_payment(purse, phone, shop):

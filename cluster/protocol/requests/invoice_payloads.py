@@ -34,7 +34,7 @@ Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
 
 
 class AboutPayments(Payload, frozen=True):
-    """A request for payments. Without `READS_BLINDED`, the answer has no blinded invoice and no `SHOWN_ADDRESS`."""
+    """A request for payments. Without `READS_BLINDED`, release 14 omits blinded invoices and `SHOWN_ADDRESS`."""
 
 
 class GetLightning(AboutPayments, frozen=True, tag="get-lightning"):

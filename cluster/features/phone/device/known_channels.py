@@ -2,19 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 from msgspec.structs import replace
 
-from cluster.errors import ClusterError
 from cluster.features.phone.device.first_device import Facts, fields_of
 from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsShown, ChannelWalletShown
 
 __all__ = ["KnownChannels"]
-
-_ASK_OLDER_MS = 300_000
-"""How often a first device that cannot read `GetAbilities` is asked again. It refuses, and records no fault."""
 
 
 class KnownChannels:
@@ -23,9 +16,6 @@ class KnownChannels:
     def __init__(self) -> None:
         self._wallets: dict[str, tuple[int, ChannelWalletShown]] = {}
         self._abilities: dict[str, Facts] = {}
-        self._ask_at_ms = 0
-        self.gets_abilities = False
-        """True while the first device answers `GetAbilities`, which makes `GetChannels` needless."""
 
     def note(self, shown: ChannelsShown, now_ms: int) -> None:
         """Take the wallet service's answer."""
@@ -36,23 +26,6 @@ class KnownChannels:
         """Take an answer that also says what the channels can do."""
         self.note(shown.listed, now_ms)
         self._abilities = {each.wallet: fields_of(each) for each in shown.wallets}
-        self.gets_abilities = bool(self._wallets)
-
-    def wants_abilities(self, now_ms: int) -> bool:
-        """Return True if `GetAbilities` is worth sending."""
-        return self.gets_abilities or (bool(self._wallets) and now_ms >= self._ask_at_ms)
-
-    @contextmanager
-    def asking(self, now_ms: int) -> Iterator[None]:
-        """Suppress the error of a first device that has just listed the channels, and may be too old for more."""
-        try:
-            yield
-        except ClusterError as error:
-            if self.gets_abilities:
-                self.gets_abilities = False
-                raise
-            if error.code in {"upgrade-needed", "invalid-field"}:  # the second is from an older node
-                self._ask_at_ms = now_ms + _ASK_OLDER_MS
 
     def facts(self) -> Facts:
         """Return the wallets for the page. `at_ms` is 0 for one whose host has never answered."""

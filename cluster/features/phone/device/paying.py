@@ -29,9 +29,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
-    ChannelsShown,
     GetAbilities,
-    GetChannels,
 )
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
@@ -137,13 +135,9 @@ class Paying(Drafting):
     async def channels(self, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them first."""
         if fresh and self.running.wallets:
-            known, wallet, now_ms = self._channels, self.running.wallets[0], self.world.now().wall_ms
-            if not known.gets_abilities:
-                known.note((await self._first.ask(wallet, GetChannels(), ChannelsShown))[1], now_ms)
-            if known.wants_abilities(now_ms):
-                with known.asking(now_ms):
-                    _, shown = await self._first.ask(wallet, GetAbilities(), AbilitiesShown)
-                    known.note_abilities(shown, now_ms)
+            now_ms = self.world.now().wall_ms
+            _, shown = await self._first.ask(self.running.wallets[0], GetAbilities(), AbilitiesShown)
+            self._channels.note_abilities(shown, now_ms)
         return self._channels.facts()
 
     async def node_alarms(self, *, fresh: bool) -> Facts:
