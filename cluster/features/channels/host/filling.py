@@ -53,7 +53,7 @@ def fill(
 
     if entry.state.rules >= PAYMENT_RULES:
         facts = htlc_facts(wallet, entry.state)
-        if entry.steps or facts or wallet.preimages.is_overdue:
+        if entry.steps or facts or wallet.preimages.is_overdue(wallet.expects_answer):
             entry.add_each(wallet.preimages.steps(entry.state))
         entry.add_each(facts)
         forwarded = forwarder.advance(entry, usable)

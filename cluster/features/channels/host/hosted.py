@@ -95,6 +95,15 @@ class WalletParts:
             )
         return book
 
+    def expects_answer(self, channel_id: bytes) -> bool:
+        """Return True if an open channel's peer is there, and owes a revocation, a commitment or an HTLC's result."""
+        hosted = self.channels.get(channel_id)
+        if hosted is None or not hosted.is_talking or hosted.is_ending:
+            return False
+        channel = hosted.channel
+        has_our_htlc = any(htlc.is_ours for htlc in channel.ours[-1].balances.htlcs)
+        return len(channel.theirs) == 2 or bool(channel.acked) or has_our_htlc
+
     def name_signers(self, book_id: bytes, lock: int) -> NamedSigners:
         """Return the members who should pre-sign next, under this exit lock."""
         return NamedSigners(self.members.choose_signers(), self.book(book_id).proven(Purpose.EXIT, lock))

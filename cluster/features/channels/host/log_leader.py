@@ -30,6 +30,9 @@ from lightning.values import Refusal
 EMPTY_ENTRY_AFTER_MS = 1_000
 """How long a revocation waits for other steps, before an empty entry makes it count."""
 
+ANSWER_WAIT_MS = 4_000
+"""How much longer a revocation or a preimage waits while the peer owes an answer, whose entry will serve it too."""
+
 LAST_WAIT_MS = 30_000
 """How long a revocation that frees nothing waits for the next payment's entry."""
 
@@ -74,6 +77,7 @@ class LogLeader:
         """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
         self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
         """Gets the state before each newer one, and the entry between them if that was ours."""
+        self.expects_answer: Callable[[bytes], bool] = lambda channel_id: False
         self._is_woken, self._has_stale_entry = True, False
         self._begun: tuple[Certificate | None, State] | None = None
         self._revoking = Selection(lambda channel: len(channel.ours) == 2 and not channel.must_close)
@@ -206,14 +210,18 @@ class LogLeader:
     def _is_empty_entry_due(self) -> bool:
         if not (revoking := self._revoking.of(self._records.state)):
             return False
-        may_wait = all(self.may_wait(it) and len(self._counted(it).ours) == 1 for it in revoking)
-        due_ms = self.reached_at_ms + (LAST_WAIT_MS if may_wait else EMPTY_ENTRY_AFTER_MS)
+        due_ms = self.reached_at_ms + min(map(self._revocation_wait_ms, revoking))
         if self._context.now_ms < due_ms:
             self._context.wake_by(due_ms)
         return self._context.now_ms >= due_ms
 
-    def _counted(self, channel: Channel) -> Channel:
-        return self.begun().channel(channel.id) or channel
+    def _revocation_wait_ms(self, channel: Channel) -> int:
+        is_vouched = len((self.begun().channel(channel.id) or channel).ours) == 1
+        if is_vouched and self.may_wait(channel):
+            return LAST_WAIT_MS
+        return EMPTY_ENTRY_AFTER_MS + (
+            ANSWER_WAIT_MS if is_vouched and self.expects_answer(channel.id) else 0
+        )
 
     def may_wait(self, channel: Channel) -> bool:
         """Return True if neither a payment nor a close needs the channel's last revocations in the log."""
@@ -342,6 +350,7 @@ class LogLeader:
         answers = yield from self._rounds.ask(
             Propose(entry), Acked, need=group.w, is_valid=is_valid, is_enough=is_vouched
         )
+        self._members.signer_order.note_acks(answers.took_ms)
         if len(answers.good) == group.n - 1 and (last := self._members.going_last()) in answers.refused:
             order = Propose(entry, certificate(answers).acks)
             late = yield from self._rounds.ask(order, Acked, need=1, members=(last,), is_valid=is_valid)

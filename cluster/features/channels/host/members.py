@@ -8,6 +8,7 @@ from statistics import median_low
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.records import HostRecords
+from cluster.features.channels.host.signer_order import SignerOrder
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.reports import DISK_FULL, MAX_DEALERS, Report, Wishes
 from cluster.protocol.machine.turn import Turn
@@ -40,7 +41,7 @@ class Members:
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
         self._heard_ms: dict[int, int] = {}
         self._called_ms: dict[int, int] = {}
-        self._preferred = list(range(group.n))
+        self.signer_order = SignerOrder(group)
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
         """The shared view by channel and reporting members, until one of them reports other views."""
@@ -181,14 +182,15 @@ class Members:
 
     def blame(self, members: Iterable[int]) -> None:
         """Note that these members spoiled a signature, or may have, so that others are asked next."""
-        self._preferred.sort(key=set(members).__contains__)
+        self.signer_order.blame(members)
 
     def choose_signers(self) -> tuple[int, ...]:
-        """Return the t members that are most likely to sign. Raise Refusal if fewer are awake."""
+        """Return the t members that are likely to sign soonest. Raise Refusal if fewer are awake."""
         awake = self.awake()
         if len(awake) < self._group.t:
             raise self.too_few(self._group.t, awake)
-        return tuple(sorted(sorted(awake, key=self._preferred.index)[: self._group.t]))
+        ranked = [member for member in self.signer_order.ranked(self._context.now_ms) if member in awake]
+        return tuple(sorted(ranked[: self._group.t]))
 
     # Figures.
 

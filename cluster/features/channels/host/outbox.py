@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -12,7 +12,9 @@ from msgspec import Raw
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.order_window import OrderWindow
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Order, Reply
+from cluster.features.channels.protocol.payment_orders import AskLapsed, AskPayment
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind
 from lightning.group import Group
@@ -21,14 +23,17 @@ from lightning.values import encode
 
 @dataclass(slots=True, eq=False)
 class Inbox:
-    """The unread replies for one round, each with the index of its order and the member."""
+    """The unread replies for one round, each with the index of its order, the member and the time of arrival."""
 
-    replies: deque[tuple[int, int, Reply]] = field(default_factory=deque)
+    replies: deque[tuple[int, int, Reply, int]] = field(default_factory=deque)
     lacking: int | None = 1
     """How many more members must answer before the round can end, or None once it has."""
 
 
 Asker = tuple[Inbox, int] | None
+
+Deferrable = AskPayment | AskLapsed
+"""The orders of which clients can cause many, and on which no duty depends."""
 
 _MAX_BYTES = 256 * 1024
 """The most bytes of orders in a message, unless it has only one."""
@@ -39,33 +44,60 @@ _REPLY_MS = 30_000
 class _Queued(NamedTuple):
     order: bytes
     asker: Asker
+    is_deferrable: bool = False
+
+
+class _Sent(NamedTuple):
+    number: int
+    at_ms: int
+    askers: list[Asker]
 
 
 class Outbox:
-    """The orders to the members of one wallet. Each member gets them in the order in which they were put."""
+    """The orders to the members of one wallet. They keep their sequence, except that all pass `Deferrable` ones."""
 
     def __init__(self, group: Group, context: Context, members: Members) -> None:
         self._group, self._context, self._members = group, context, members
         self._queued: dict[int, list[_Queued]] = {}
-        self._sent: dict[tuple[int, bytes], tuple[int, list[Asker]]] = {}
-        """By member and session id, when a message was sent and who waits for its replies."""
+        self._windows: dict[int, OrderWindow[Asker]] = defaultdict(OrderWindow)
+        self._sent: dict[tuple[int, bytes], _Sent] = {}
+        """The unanswered messages, by member and session id."""
+        self._count = 0
+        self._answered_ms: dict[int, int] = {}
 
     def put(self, members: Iterable[int], order: Order, asker: Asker) -> None:
         """Queue an order until `flush`."""
         queued = _Queued(encode(order), asker)
         for member in members:
-            self._queued.setdefault(member, []).append(queued)
+            if isinstance(order, Deferrable):
+                self._windows[member].put(queued.order, asker, self._context.now_ms)
+            else:
+                self._queued.setdefault(member, []).append(queued)
 
     def flush(self) -> None:
         """Send the queued orders to the members that can be reached, and drop the others."""
         queued, self._queued, now_ms = self._queued, {}, self._context.now_ms
-        while self._sent and now_ms - self._sent[oldest := next(iter(self._sent))][0] > _REPLY_MS:
+        while self._sent and now_ms - self._sent[oldest := next(iter(self._sent))].at_ms > _REPLY_MS:
             del self._sent[oldest]
-        for member in self._members.reachable() if queued else ():
-            for batch in _batches(queued.get(member, ())):
-                session_id = self._context.turn.random()
-                self._sent[member, session_id] = now_ms, [each.asker for each in batch]
-                self._send(member, [Raw(each.order) for each in batch], session_id)
+        for member, window in self._windows.items():
+            for order, asker in window.take(now_ms) if window.has_waiting else ():
+                queued.setdefault(member, []).append(_Queued(order, asker, is_deferrable=True))
+        for member in sorted(queued):
+            if member in self._members.reachable():
+                for batch in _batches(queued[member]):
+                    self._send_batch(member, batch)
+            else:
+                self._windows.pop(member, None)
+
+    def _send_batch(self, member: int, batch: Sequence[_Queued]) -> None:
+        session_id = self._context.turn.random()
+        now_ms = self._context.now_ms
+        self._count += 1
+        self._sent[member, session_id] = _Sent(self._count, now_ms, [each.asker for each in batch])
+        for each in batch:
+            if each.is_deferrable:
+                self._windows[member].note_sent(each.order, self._count, now_ms)
+        self._send(member, [Raw(each.order) for each in batch], session_id)
 
     def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
         """Send orders at once, in a message whose replies the caller reads itself."""
@@ -78,17 +110,24 @@ class Outbox:
         """Return True if a member has yet to answer this message."""
         return (member, session_id) in self._sent
 
+    def has_answered(self, member: int, since_ms: int) -> bool:
+        """Return True if a member has answered a message that was sent at this time or later."""
+        return self._answered_ms.get(member, -1) >= since_ms
+
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
-        """Hand on the replies to one message. Return True if a round may be able to end."""
-        _, askers = self._sent.pop((member, session_id), (0, []))
+        """Hand on the replies to one message. Return True if a round may be able to end, or more can be sent."""
+        if (sent := self._sent.pop((member, session_id), None)) is None:
+            return False
+        self._answered_ms[member] = sent.at_ms
+        self._windows[member].note_answered(sent.number, self._context.now_ms)
         may_end, counted = False, set[Inbox]()
-        for asker, reply in zip(askers, replies, strict=False):
+        for asker, reply in zip(sent.askers, replies, strict=False):
             if asker is not None and (inbox := asker[0]).lacking is not None:
-                inbox.replies.append((asker[1], member, reply))
+                inbox.replies.append((asker[1], member, reply, self._context.now_ms))
                 inbox.lacking -= inbox not in counted
                 counted.add(inbox)
                 may_end |= inbox.lacking <= 0
-        return may_end
+        return may_end or self._windows[member].has_waiting
 
     def _send(self, member: int, orders: Sequence[Order | Raw], session_id: bytes) -> None:
         group, body = self._group, ChannelPayload(encode({"orders": orders}))

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import FIRST_PAUSE_MS, LONGEST_PAUSE_MS, Job
+from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.shelves import Shelves
@@ -54,10 +55,22 @@ class Preimages:
             self._known = {key: known for key, known in self._known.items() if key in self._lacking}
         return self._known
 
-    @property
-    def is_overdue(self) -> bool:
-        """True if a preimage has waited so long that it is worth an entry."""
-        return bool(self.unlogged) and self._context.now_ms >= self._enter_at_ms
+    def is_overdue(self, expects_answer: Callable[[bytes], bool]) -> bool:
+        """Return True if a preimage has waited so long that it is worth an entry. The function takes a channel's id."""
+        late_ms = self._context.now_ms - self._enter_at_ms
+        if not self.unlogged or late_ms < 0:
+            return False
+        state = self._records.state
+        # A forward's incoming HTLC is settled only once the log has the preimage.
+        if late_ms >= ANSWER_WAIT_MS or any(it.forward.payment_hash in self._known for it in state.forwards):
+            return True
+        holders = {
+            channel.id
+            for channel in state.channels
+            for ours in channel.ours
+            if any(htlc.payment_hash in self._known for htlc in ours.balances.htlcs)
+        }
+        return not holders or not all(map(expects_answer, holders))
 
     def to_settle(self, payment_hash: bytes) -> bytes | None:
         """Return the preimage of an accepted invoice or a forward, if it is known."""

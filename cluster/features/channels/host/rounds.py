@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Generic, TypeVar
@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.members import Members
-from cluster.features.channels.host.outbox import Inbox, Outbox
+from cluster.features.channels.host.outbox import Deferrable, Inbox, Outbox
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import (
@@ -31,13 +31,22 @@ from lightning.group import Group
 from lightning.values import Refusal
 
 RESEND_MS = 2_000
+"""How long an answer is overdue before its order is repeated."""
+
+MAX_ROUND_TRIP_MS = 3_000
+"""The most that slow links add to that."""
+
 ROUND_MS = 15_000
 """How long members have to answer. It is well below the minute after which lnd gives up on a connection."""
+
+STEADY_ORDERS = 4
+"""In a round with more deferrable orders than this, the pause doubles for a member that is not ready."""
 
 NONCE_WAIT_MS = 50
 """How long a certificate waits for a signer that is slower than the first w members."""
 
-_CATCH_UP_EVERY_MS = 1_000
+_CATCH_UP_EVERY_MS, _LONGEST_CATCH_UP_MS = 1_000, 30_000
+"""The pause between two states for one member. It doubles while the last one may still be under way."""
 
 _R = TypeVar("_R", bound=Reply)
 
@@ -49,8 +58,12 @@ class Answers(Generic[_R]):
     waiting: set[int]
     good: dict[int, _R] = field(default_factory=dict)
     refused: dict[int, Refused] = field(default_factory=dict)
+    took_ms: dict[int, int] = field(default_factory=dict)
+    """How long each of the `good` replies took."""
 
-    def add(self, member: int, reply: Reply, kind: type[_R], is_valid: Callable[[int, _R], bool]) -> None:
+    def add(
+        self, member: int, reply: Reply, kind: type[_R], is_valid: Callable[[int, _R], bool], took_ms: int
+    ) -> None:
         """File a member's reply. One that is not ready yet is asked again."""
         if isinstance(reply, Refused):
             self.refused[member] = reply
@@ -58,6 +71,7 @@ class Answers(Generic[_R]):
                 return
         elif isinstance(reply, kind) and is_valid(member, reply):
             self.good[member] = reply
+            self.took_ms[member] = took_ms
             self.refused.pop(member, None)
         else:
             self.refused[member] = Refused(Trouble.MEMBER_FAULT.value, "a member's reply is not valid")
@@ -79,7 +93,8 @@ class Rounds:
     def __init__(self, group: Group, context: Context, members: Members, records: HostRecords) -> None:
         self._group, self._context, self._members, self._records = group, context, members, records
         self._outbox = Outbox(group, context, members)
-        self._caught_up_ms: dict[int, int] = {}
+        self._caught_up: dict[int, tuple[int, int]] = {}
+        """By member, when it was last sent a state, and the pause if it does not answer."""
         self._sender = Sender()
         self._nonces: Inbox | None = None
 
@@ -98,9 +113,11 @@ class Rounds:
     def catch_up(self, member: int) -> None:
         """Send a member the newest certified state, unless it was sent a moment ago."""
         records, now_ms = self._records, self._context.now_ms
-        last_ms = self._caught_up_ms.get(member, now_ms - _CATCH_UP_EVERY_MS)
-        if records.certificate is not None and now_ms - last_ms >= _CATCH_UP_EVERY_MS:
-            self._caught_up_ms[member] = now_ms
+        last_ms, pause_ms = self._caught_up.get(member, (now_ms - _CATCH_UP_EVERY_MS, _CATCH_UP_EVERY_MS))
+        if self._outbox.has_answered(member, last_ms):
+            pause_ms = _CATCH_UP_EVERY_MS
+        if records.certificate is not None and now_ms - last_ms >= pause_ms:
+            self._caught_up[member] = now_ms, min(2 * pause_ms, _LONGEST_CATCH_UP_MS)
             self.tell(
                 (member,), self._sender.offer(member, CatchUp(records.state, records.certificate), now_ms)
             )
@@ -123,9 +140,10 @@ class Rounds:
         asks = [reply for reply in replies if isinstance(reply, AskPieces)]
         if asks and self._outbox.awaits(member, session_id):
             self._send_pieces(member, asks[-1])
+        may_follow = self._outbox.take_replies(member, session_id, replies)
         if BEHIND in tags:
             self.catch_up(member)
-        return self._outbox.take_replies(member, session_id, replies) or bool(tags or asks)
+        return may_follow or bool(tags or asks)
 
     def _send_pieces(self, member: int, ask: AskPieces) -> None:
         if (certificate := self._records.certificate) is not None:
@@ -169,16 +187,18 @@ class Rounds:
         asked = set(range(self._group.n) if members is None else members)
         outcomes = [Answers[_R](set(asked)) for _ in orders]
         open_ones, inbox = dict(enumerate(outcomes)), Inbox()
-        pause_ms, reachable = RESEND_MS, [-1]  # so that the first pass looks at every round
+        pause_ms = RESEND_MS + min(self._members.signer_order.round_trip_ms, MAX_ROUND_TRIP_MS)
+        sendings = 0
+        reachable = [-1]  # so that the first pass looks at every round
         send_at_ms = started_ms = self._context.now_ms
         while True:
             now_ms, before, reachable = self._context.now_ms, reachable, self._members.reachable()
             is_late = now_ms - started_ms >= ROUND_MS
             touched = dict.fromkeys(open_ones if is_late or reachable != before else ())
             while inbox.replies:
-                index, member, reply = inbox.replies.popleft()
+                index, member, reply, at_ms = inbox.replies.popleft()
                 if index in open_ones and member in outcomes[index].waiting:
-                    outcomes[index].add(member, reply, kind, partial(is_valid, index))
+                    outcomes[index].add(member, reply, kind, partial(is_valid, index), at_ms - started_ms)
                     touched[index] = None
             for index in touched:
                 is_done = len(outcomes[index].good) >= need and is_enough(index, outcomes[index])
@@ -193,10 +213,19 @@ class Rounds:
                 if isinstance(orders[0], AskNonces):
                     inbox, pause_ms = Inbox(), 2 * pause_ms
                     self._nonces = inbox
-                for index, answers in open_ones.items():
-                    self._outbox.put(sorted(answers.waiting), orders[index], (inbox, index))
+                sendings += 1
+                self._put(orders, open_ones, inbox, sendings)
             inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())
             yield
+
+    def _put(
+        self, orders: Sequence[Order], open_ones: Mapping[int, Answers[_R]], inbox: Inbox, sending: int
+    ) -> None:
+        is_backlog = isinstance(orders[0], Deferrable) and len(open_ones) > STEADY_ORDERS
+        spares_refusers = is_backlog and sending not in {1, 2, 4}
+        for index, answers in open_ones.items():
+            members = answers.waiting - answers.refused.keys() if spares_refusers else answers.waiting
+            self._outbox.put(sorted(members), orders[index], (inbox, index))
 
     def ask_quorum(
         self,
@@ -222,6 +251,7 @@ class Rounds:
         answers = yield from self.ask(order, kind, need=len(signers), members=signers, is_valid=is_valid)
         missing = [signer for signer in signers if signer not in answers.good]
         if not missing:
+            self._members.signer_order.note_signers(answers.took_ms, self._context.now_ms)
             return [answers.good[signer] for signer in signers]
         self._members.blame(missing)
         if answers.refused:

@@ -86,6 +86,7 @@ class HostedWallet:
         payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
         kept = shelves.add("peers-ahead", PeerAhead), shelves.add("reserved-books", ReserveBook)
         self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, *kept)
+        log.expects_answer = self.parts.expects_answer
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self.visits = Visits(self.parts)
         self._channels = self.visits.channels
@@ -240,8 +241,10 @@ class HostedWallet:
         """Do all that is due. Return when the claims next need a turn, if they do."""
         parts, now_ms = self.parts, self.parts.context.now_ms
         awake = set(parts.members.awake())
-        for worker in self._workers() if awake - self._awake else ():
-            worker.hurry()
+        if awake - self._awake:
+            self.payer.end_pauses()
+            for worker in self._workers():
+                worker.hurry()
         if awake != self._awake:
             self.visits.wake_all()
         self._awake = awake

@@ -14,7 +14,6 @@ from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import Pending, trouble
 from cluster.features.channels.host.paying.telling import Teller
-from cluster.features.channels.host.rounds import RESEND_MS
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import Judged, Refused
 from cluster.features.channels.protocol.payment_orders import AskLapsed
@@ -133,13 +132,16 @@ class Arrivals:
                 self._queues[client][pending.id] = aside.pop(pending.id)
         self.find_late()
 
+    def set_aside(self) -> list[Pending]:
+        """Return the payments that are too late for the log, or nearly."""
+        return [pending for aside in self._aside.values() for pending in aside.values()]
+
     def find_late(self) -> None:
         """Choose the payments about which members are asked next, since their `last_height` has passed."""
         height, now_ms = self._wallet.records.state.height, self._wallet.context.now_ms
         late = (
             pending
-            for aside in self._aside.values()
-            for pending in aside.values()
+            for pending in self.set_aside()
             if pending.payment.last_height <= height and (pending.ask_at_ms or 0) <= now_ms
         )
         if not self.worker.is_busy:
@@ -214,7 +216,7 @@ class Arrivals:
                 lapsed = PaymentNews(pending.id, Progress.LAPSED, lapsed=verdicts)
                 news.setdefault(pending.client, []).append(lapsed)
             else:
-                pending.ask_at_ms = wallet.context.now_ms + 5 * RESEND_MS
+                pending.pause(wallet.context.now_ms)
                 pending.trouble = shown(wallet.rounds.failure(answers, wallet.group.w))
         for client, told in news.items():
             self._teller.send(client, told)

@@ -134,6 +134,7 @@ class Judging:
             self._ledger.stop(pending, self._commonest(refusals))
         elif pending.progress is Progress.UNDECIDED:
             pending.refusers.update(group.members[member] for member in answers.refused)
+            pending.pause(wallet.context.now_ms)
         elif len(final) > len(refusals) or len(answers.good) >= group.w:
             self._leave_to_people(pending)
         else:

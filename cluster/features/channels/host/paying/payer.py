@@ -170,6 +170,11 @@ class Payer:
         for payload in payloads:
             self._wallet.rounds.tell((member,), ShowEnded(read_ended(payload).proof))
 
+    def end_pauses(self) -> None:
+        """Ask soon about the payments that lack verdicts, because a member has returned."""
+        for pending in (*self._ledger.open.values(), *self._arrivals.set_aside()) if self.is_busy else ():
+            pending.end_pause()
+
     def run(self, now_ms: int) -> bool:
         """Do what is due. The log's leader runs next, so nothing here needs another pass."""
         if now_ms >= self._review_at_ms and self.is_busy:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Container
 from dataclasses import dataclass, field
 
+from cluster.features.channels.host.jobs import LONGEST_PAUSE_MS
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PaymentNews, PayTrouble, Progress
 from cluster.features.channels.protocol.subjects import payment_of
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import parse_request
@@ -42,6 +44,7 @@ class Pending:
     """When its present stage is given up, on the monotonic clock."""
     ask_at_ms: int | None = 0
     """When members may be asked about it next, or None while they are."""
+    backoff: Backoff = field(default_factory=lambda: Backoff(longest_ms=LONGEST_PAUSE_MS))
     refusers: set[bytes] = field(default_factory=set)
     """The members that approved its job, and then gave no verdict."""
     channel: bytes = b""
@@ -61,6 +64,17 @@ class Pending:
     def client(self) -> bytes:
         """The identity key of the client."""
         return self.request.header.sender
+
+    def pause(self, now_ms: int) -> None:
+        """Put off the next question to the members, for longer each time."""
+        self.backoff.sent(now_ms)
+        self.ask_at_ms = self.backoff.due_ms
+
+    def end_pause(self) -> None:
+        """Go back to the shortest pause."""
+        self.backoff.reset()
+        if self.ask_at_ms:
+            self.ask_at_ms = min(self.ask_at_ms, self.backoff.due_ms)
 
     def news(self, held: Container[bytes]) -> PaymentNews:
         """Return what its client is told. `held` has the payments that leave their places to others."""

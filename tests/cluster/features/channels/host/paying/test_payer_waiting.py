@@ -1,5 +1,7 @@
 """A payment that people must approve is an ordinary job of the coordinator, which never signs."""
 
+from itertools import pairwise
+
 import pytest
 from worlds.channel_members import HOST, OTHER
 from worlds.paying_host import LARGE_MSAT, Payers
@@ -7,6 +9,8 @@ from worlds.paying_host import LARGE_MSAT, Payers
 from cluster.coordinator.fitting import MISPLACED_ORDER
 from cluster.features.channels.host.paying import judging
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment
 from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID, CloseRequest
 from cluster.protocol.messages.codec import open_message
@@ -53,6 +57,27 @@ def test_an_approved_payment_is_sent_after_its_last_height_and_a_restart(world):
     assert world.ends[order[0]].sent_msat == LARGE_MSAT and job_of(world, order).codes == (PAYMENT_PAID,)
     assert not world.kinds_about(order[0]) & {Kind.NONCE_REQUEST, Kind.ORDER, Kind.FINAL}
     assert not world.seats[OTHER].machine.signing.jobs.knows(order[0])
+
+
+def test_members_that_approve_and_give_no_verdict_are_asked_ever_less_often_until_one_returns(world):
+    order, asked_ms = waiting(world), []
+
+    def tamper(member, asked, reply):
+        if not isinstance(asked, AskPayment):
+            return reply
+        asked_ms.extend([] if member else [world.now.monotonic_ms])
+        return Refused(UNDECIDED, "not yet")
+
+    world.tamper = tamper
+    world.owners_say(order, True)
+    world.wait(lambda: len(asked_ms) == 5)
+    assert [(later - earlier) // 1_000 for earlier, later in pairwise(asked_ms)] == [2, 4, 8, 16]
+    world.run(ms=100)
+    world.tamper, world.dark = None, {"node0"}
+    world.wait(lambda: 0 not in world.hosted().parts.members.awake())
+    world.dark = set()
+    world.wait(lambda: order[0] in world.ends)
+    assert world.ends[order[0]].preimage and world.now.monotonic_ms < asked_ms[-1] + 25_000
 
 
 def test_one_refusal_ends_a_payment_that_needs_every_member(world):
