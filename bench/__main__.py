@@ -21,6 +21,7 @@ PARTS = (
     "cluster",
     "release",
     "speed",
+    "commands",
     "flood",
     "links",
     "growth",

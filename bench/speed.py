@@ -56,6 +56,11 @@ class Tree:
         """The environment for child processes, without our PYTHONPATH, which would make release 2 import our code."""
         return {**os.environ, "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
 
+    def compile(self) -> None:
+        """Write the byte code, so that no turn pays for that."""
+        packages = [folder.parent for folder in self.root.glob("*/py.typed")]
+        subprocess.run([sys.executable, "-m", "compileall", "-q", *packages], check=True)
+
     def run(self, *words: str | Path) -> subprocess.CompletedProcess[str]:
         command = [self.program, *words, "--json"]
         return subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
@@ -211,12 +216,12 @@ def payer(cluster: LocalCluster, node: btcd.Btcd) -> Turn:
     return turn
 
 
-def demo(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
+def demo(trees: Sequence[Tree], folder: Path, *, bar: float = 0.75, turns: int = 3) -> Iterator[Row]:
     def run(tree: Tree) -> None:
         tree.run("demo", "--dir", Path(tempfile.mkdtemp(dir=folder), "cluster")).check_returncode()
 
     sides = [partial(children_cpu_ms, partial(run, tree)) for tree in trees]
-    yield compare("assent demo, all its processes", 0.75, sides, turns=3, warm_up=0)
+    yield compare("assent demo, all its processes", bar, sides, turns=turns, warm_up=0)
 
 
 ROWS = {"block": block, "filters": filters, "audit": audit, "pay": pay, "demo": demo}
@@ -225,9 +230,8 @@ ROWS = {"block": block, "filters": filters, "audit": audit, "pay": pay, "demo": 
 def tables(names: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
     """Measure the rows with these names."""
     trees, rows = (Tree(checked_out(RELEASE_2)), Tree(ROOT)), []
-    for tree in trees:  # so that no turn pays for compiling
-        packages = [folder.parent for folder in tree.root.glob("*/py.typed")]
-        subprocess.run([sys.executable, "-m", "compileall", "-q", *packages], check=True)
+    for tree in trees:
+        tree.compile()
     for name in names:
         print(f"  {name}", file=sys.stderr, flush=True)
         with tempfile.TemporaryDirectory() as folder:
