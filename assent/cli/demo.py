@@ -36,13 +36,18 @@ def demo(call: Call, *, directory: Path | None, lightning: bool) -> None:
       assent demo --lightning
       assent demo --dir /tmp/my-demo
     """
-    from assent.demo.demo import Demo
-    from assent.demo.lightning import LightningDemo
     from cluster.process.serving import check_backend
 
     check_backend()
     if directory is not None and directory.exists():
         raise UsageError(f"--dir {directory} already exists; choose a new directory", code="datadir-exists")
     root = directory.absolute() if directory else Path(tempfile.mkdtemp(prefix="assent-demo-")) / "cluster"
-    facts = (LightningDemo if lightning else Demo)(root, call.output.talk).run()
+    if lightning:
+        from assent.demo.lightning import LightningDemo
+
+        facts = LightningDemo(root, call.output.talk).run()
+    else:
+        from assent.demo.demo import Demo
+
+        facts = Demo(root, call.output.talk).run()
     call.output.give(facts, "")

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import click
 
-from assent._client.intents import read_intent_file
 from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
 from assent._client.signing.signing import SigningResult
 from assent._client.values import duration_s
@@ -15,7 +14,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
 from assent.events import Level
-from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.protocol.requests.cosign_psbt import with_parts
 from policy.profile.spend_words import Unusual
 
@@ -111,7 +110,7 @@ def sign(
     """
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
     source = PsbtFile.read(file)
-    request = Request(source.psbt, note, NO_ID, None if intent is None else read_intent_file(intent), leaf)
+    request = Request(source.psbt, note, NO_ID, None if intent is None else _read_intent(intent), leaf)
     target = out or (None if tx else source.beside("signed"))
     with as_client(call, pays=True) as client, as_usage_error(str(file)):
         signed = sign_psbt(
@@ -169,3 +168,9 @@ def _facts(
         "verdicts": result.verdicts.summary(),
         **unusual.facts(),
     }
+
+
+def _read_intent(file: Path) -> SignedMessage:
+    from assent._client.intents import read_intent_file  # it loads the payment planner
+
+    return read_intent_file(file)

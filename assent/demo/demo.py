@@ -113,7 +113,7 @@ class Demo:
         )
         cluster.create()
         self._story.step("Build the roster of their public keys; every owner would compare this fingerprint")
-        words = cluster.accept_roster()
+        words = cluster.accept_roster(by_command=False)
         self._story.note(" ".join(words))
         self._story.step(
             "Start four processes on loopback: the coordinator and the nodes home, phone and offline"

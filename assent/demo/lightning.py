@@ -75,7 +75,7 @@ class LightningDemo:
         for name, cluster in self._clusters.items():
             self._story.note(f"making the keys of the {name}'s devices, and starting them")
             stack.enter_context(cluster).create()
-            cluster.accept_roster()
+            cluster.accept_roster(by_command=False)
             for device in (CLIENT, *MEMBERS):
                 cluster.configure(device, f"chain: {{kind: electrum, url: '{server.url}'}}")
             if cluster is self._shop:

@@ -22,6 +22,7 @@ from typing import IO, Self
 from msgspec import to_builtins
 
 from assent._device.processes.program import program
+from assent._device.roster import accept_roster
 from assent.node import Node
 from cluster.admin.pending import CopyAwaited, Matter, WalletProposed
 from cluster.errors import ClusterError, StateError, error_of
@@ -176,13 +177,21 @@ class LocalCluster:
         with DataDir(self.datadir(name), NETWORK).config_file.open("a", encoding="utf-8") as config:
             config.write(f"{line}\n")
 
-    def accept_roster(self) -> Sequence[str]:
-        """Build the roster, accept it as every party, and return its fingerprint."""
+    def accept_roster(self, *, by_command: bool = True) -> Sequence[str]:
+        """Build the roster, accept it as every party, and return its fingerprint.
+
+        Unless `by_command`, this process runs the workflow of `assent roster accept`. That saves computing the same
+        fingerprint for each party, which takes a second.
+        """
         parties = (*self.nodes, COORDINATOR, *self.spares, CLIENT, *self.clients, *self.people)
         file = self.root / "roster.json"
         parts = [str(self.datadir(name) / NETWORK / "public.json") for name in parties]
         built = self.finish(self._opened([*program(), "roster", "build", "--out", str(file), *parts])).need()
-        self._each(parties, lambda name: self.run(name, "roster", "accept", str(file), "--yes").need())
+        if by_command:
+            self._each(parties, lambda name: self.run(name, "roster", "accept", str(file), "--yes").need())
+        else:
+            for name in parties:
+                accept_roster(DataDir(self.datadir(name), NETWORK), file, lambda _: True)
         words = built["words"]
         assert isinstance(words, list)
         return [str(word) for word in words]
