@@ -52,9 +52,10 @@ $(LEAN):
 	@touch $@
 
 # pip can take a half-written package for installed, so an interruption leaves no mark and the next run starts afresh.
+# Little of the tools' code ever runs, so Python compiles it on use.
 $(READY): | $(LEAN)
 	@rm $(LEAN)
-	@$(PY) -m tools.locked requirements-dev.lock
+	@$(PY) -m tools.locked requirements-dev.lock --no-compile
 	@touch $(LEAN) $@
 
 env: $(READY)

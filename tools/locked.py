@@ -1,4 +1,4 @@
-"""`python -m tools.locked LOCK` installs a lock into the running environment, and shows its progress."""
+"""`python -m tools.locked LOCK [OPTION...]` installs a lock into the running environment, and shows its progress."""
 
 from __future__ import annotations
 
@@ -13,10 +13,19 @@ def say(text: str, end: str = "\n") -> None:
     print(text, end=end, file=sys.stderr, flush=True)
 
 
-def install_lock(python: Path, lock: Path) -> None:
+def install_lock(python: Path, lock: Path, *options: str) -> None:
     """Install the lock's packages, with a dot for each. Exit if pip fails."""
     # Building a source archive would fetch tools that no hash covers.
-    command = [str(python), *PIP_INSTALL, "--only-binary", ":all:", "--require-hashes", "-r", str(lock)]
+    command = [
+        str(python),
+        *PIP_INSTALL,
+        *options,
+        "--only-binary",
+        ":all:",
+        "--require-hashes",
+        "-r",
+        str(lock),
+    ]
     say(f"fetching the packages of {lock.name} ", end="")
     with subprocess.Popen(command, stdout=subprocess.PIPE) as pip:
         for line in pip.stdout or ():
@@ -31,6 +40,6 @@ def install_lock(python: Path, lock: Path) -> None:
 
 if __name__ == "__main__":
     try:
-        install_lock(Path(sys.executable), Path(sys.argv[1]))
+        install_lock(Path(sys.executable), Path(sys.argv[1]), *sys.argv[2:])
     except KeyboardInterrupt:
         sys.exit(130)

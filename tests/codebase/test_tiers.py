@@ -9,7 +9,8 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from tiers import costly, journeys, probes, soak
+from _pytest.assertion.rewrite import _read_pyc
+from tiers import compiling, costly, journeys, probes, soak
 from tiers.comparing import missed_lines
 from tiers.costly import Tier
 from tiers.measured import Run, Work
@@ -110,7 +111,8 @@ def test_the_parts_of_a_tier_run_each_of_its_tests_once(tmp_path):
     for name in "abcde":
         (tmp_path / f"test_{name}.py").write_text("def test_x(): pass\ndef test_y(): pass\n")
     (tmp_path / "list").write_text("ci test_a.py\nquick test_b.py\n  all test_y\n")
-    (tmp_path / "conftest.py").write_text("from tiers import costly\ncostly.FILE = costly.Path('list')\n")
+    (tmp_path / "conftest.py").write_text("from _pytest.assertion.rewrite import _read_pyc
+from tiers import compiling, costly\ncostly.FILE = costly.Path('list')\n")
     env = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     command = [
         sys.executable,
@@ -128,3 +130,11 @@ def test_the_parts_of_a_tier_run_each_of_its_tests_once(tmp_path):
     assert (
         " ".join(sorted(map("".join, re.findall(r"test_(.).py::test_(.)", output)))) == "bx cx cy dx dy ex ey"
     )
+
+
+def test_pytest_accepts_a_file_that_was_compiled_ahead_and_explains_its_assertions(tmp_path):
+    file = tmp_path / "test_sum.py"
+    file.write_text("total = 1 + 1\nassert total == 3\n")
+    compiling.compile_file(file)
+    with pytest.raises(AssertionError, match="assert 2 == 3"):
+        exec(_read_pyc(file, compiling.rewritten(file)), {})

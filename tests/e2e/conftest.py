@@ -78,7 +78,9 @@ def _install_wheel(folder: Path) -> None:
     [wheel] = folder.glob("*.whl")
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(folder / "env")], check=True)
     python = folder / "env" / "bin" / "python"
-    subprocess.run([*pip, "--python", str(python), "install", "--no-deps", str(wheel)], check=True)
+    subprocess.run(
+        [*pip, "--python", str(python), "install", "--no-compile", "--no-deps", str(wheel)], check=True
+    )
     [packages] = (folder / "env").glob("lib/*/site-packages")
     for package in Path(sysconfig.get_path("purelib")).iterdir():
         if "assent" not in package.name and not (packages / package.name).exists():

@@ -10,8 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tiers import probes, soak
+from tiers.compiling import compile_once
 from tiers.costly import Tier
-from tiers.selection import runs_file
 
 ROOT = Path(__file__).parents[2]
 PYTEST = (sys.executable, "-m", "pytest")
@@ -30,27 +30,6 @@ def memory_folder():
         return None
     fits = shutil.disk_usage(folder).free > 4 << 30 and not os.statvfs(folder).f_flag & os.ST_NOEXEC
     return folder if fits else None
-
-
-def compile_once(tier, env):
-    """Collect the files that have no byte code yet, a share on each core, so that not every worker compiles them."""
-    tests = ROOT / "tests"
-    caches = Path(sys.pycache_prefix + str(tests)) if sys.pycache_prefix else tests
-    compiled = {file.name.partition(".")[0] for file in caches.rglob("test_*-pytest-*.pyc")}
-    files = sorted(
-        file for file in tests.rglob("test_*.py") if file.stem not in compiled and runs_file(file, tier)
-    )
-    if len(files) > 100:
-        print(f"compiling {len(files)} test files", flush=True)
-        count = min(CORES, MAX_WORKERS)
-        commands = (
-            [*PYTEST, "--collect-only", f"--tier={tier.name}", f"--part={n + 1}/{count}"]
-            for n in range(count)
-        )
-        for process in [
-            subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL) for command in commands
-        ]:
-            process.wait()  # the run itself reports errors
 
 
 def prepare_measuring(folder):
@@ -105,7 +84,7 @@ def main():
         if tier is Tier.quick:
             env["XDG_CACHE_HOME"] = scratch  # hides the peers from a test that is not measured yet
         if not any(word.startswith("tests/") for word in words):
-            compile_once(tier, env)
+            compile_once(tier, min(CORES, MAX_WORKERS))
         return run_to_end([*PYTEST, *options, *words], env)
 
 
