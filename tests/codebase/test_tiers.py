@@ -111,8 +111,7 @@ def test_the_parts_of_a_tier_run_each_of_its_tests_once(tmp_path):
     for name in "abcde":
         (tmp_path / f"test_{name}.py").write_text("def test_x(): pass\ndef test_y(): pass\n")
     (tmp_path / "list").write_text("ci test_a.py\nquick test_b.py\n  all test_y\n")
-    (tmp_path / "conftest.py").write_text("from _pytest.assertion.rewrite import _read_pyc
-from tiers import compiling, costly\ncostly.FILE = costly.Path('list')\n")
+    (tmp_path / "conftest.py").write_text("from tiers import costly\ncostly.FILE = costly.Path('list')\n")
     env = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     command = [
         sys.executable,
