@@ -147,12 +147,13 @@ def classify(
     state: PaymentState,
     released: Collection[Payment] = (),
     chosen: Collection[OutPoint] = (),
+    among: Collection[OutPoint] | None = None,
 ) -> CoinSet:
     """Sort the wallet's UTXOs by whether they can be spent now. Whatever selects or counts spendable coins asks this.
 
     The payments `released` are about to be replaced or withdrawn. Their inputs count as unspent, and their change, with
     all that descends from it, does not count at all. No other client can reserve those inputs, or the coins that
-    the user has `chosen`.
+    the user has `chosen`. With `among`, all other UTXOs are left out, so the sums are not the wallet's.
     """
     gone = state.graph.with_descendants(
         attempt.txid
@@ -160,7 +161,8 @@ def classify(
         for attempt in payment.attempts
         if not state.graph.confirmations(attempt.txid)
     )
-    utxos = {held.coin.outpoint: held for held in (*_inputs(wallet, state, released), *wallet.book.coins())}
+    stored = wallet.book.coins() if among is None else wallet.book.coins_among(among)
+    utxos = {held.coin.outpoint: held for held in (*_inputs(wallet, state, released), *stored)}
     frozen, by_use = wallet.labels.frozen(), {use: list[Utxo]() for use in Use}
     kept = {
         *chosen,

@@ -19,11 +19,12 @@ from assent._client.payments.drafting import AttemptTerms, draft_payment, record
 from assent._client.payments.intending import verified_intent
 from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
+from assent._client.payments.shortlist import shortlist
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import AttemptRecord, Role
-from taproot import MAX_INPUTS
+from taproot import MAX_INPUTS, OutPoint
 
 __all__ = ["draft_next", "draft_one", "next_to_draft"]
 
@@ -39,10 +40,19 @@ _MOST_S = 1.0
 class _Drafter:
     """Drafts attempts from one state, each with coins and a change address of its own."""
 
-    def __init__(self, wallet: SyncedWallet, authority: Authority, state: PaymentState) -> None:
+    def __init__(
+        self,
+        wallet: SyncedWallet,
+        authority: Authority,
+        state: PaymentState,
+        among: set[OutPoint] | None = None,
+    ) -> None:
         self._wallet, self._authority, self._state = wallet, authority, state
-        self._coins = classify(wallet, state)
+        self._coins = classify(wallet, state, among=among)
         self._candidates = self._coins.available
+        if among is not None:  # the coins that were left out must be tried before these
+            for point in self._coins.avoided:
+                self._candidates.pop(point, None)
         if (
             wallet.ledger.extent is Extent.ACTIVE
         ):  # this state cannot tell which unconfirmed change is safe to spend
@@ -130,8 +140,8 @@ def draft_next(
 ) -> dict[bytes, ClusterError]:
     """Draft and record queued payments, and return the error of each that must wait.
 
-    A payment that is in neither the records nor the result was not tried. Most payments are drafted from confirmed
-    coins, for which few other payments must be loaded.
+    A payment that is in neither the records nor the result was not tried. Most payments are drafted from a shortlist of
+    confirmed coins, for which few other payments must be loaded. The rest are tried again with all coins.
     """
     ledger, errors = wallet.ledger, dict[bytes, ClusterError]()
     with ledger.locked():
@@ -148,10 +158,12 @@ def _draft_some(
     wallet: SyncedWallet, authority: Authority, ids: Collection[bytes]
 ) -> dict[bytes, ClusterError]:
     state, errors = refresh(wallet.ledger, *ids), dict[bytes, ClusterError]()
-    drafter, end = _Drafter(wallet, authority, state), time.monotonic() + _MOST_S
-    payments = (state.payments[payment_id] for payment_id in ids)
+    payments = list(filter(state.to_draft, (state.payments[payment_id] for payment_id in ids)))
+    among = shortlist(wallet, state, payments) if wallet.ledger.extent is Extent.ACTIVE else None
+    drafter = _Drafter(wallet, authority, state, among)
+    end = time.monotonic() + _MOST_S
     # A retry goes first, because only certain coins will do for it.
-    for payment in sorted(filter(state.to_draft, payments), key=lambda p: not p.record.replaces):
+    for payment in sorted(payments, key=lambda p: not p.record.replaces):
         try:
             drafter.draft(payment)
         except ClusterError as error:

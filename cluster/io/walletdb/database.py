@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,13 +24,27 @@ from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, PublicWallet, WalletPath
 from taproot.wallet import BRANCHES
 
-_UTXOS = """
+_UTXOS_OF = """
 SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0) AS height, t.minted,
     t.height IS NULL AND t.txid NOT IN loose AS own
-    FROM coin c INDEXED BY coin_unspent CROSS JOIN tx t USING (txid)
+    FROM {coins} CROSS JOIN tx t USING (txid)
     WHERE NOT c.spent AND NOT c.unlisted AND c.txid NOT IN uncounted
     AND NOT EXISTS (SELECT 1 FROM spend s WHERE s.txid = c.txid AND s.vout = c.vout AND s.by NOT IN uncounted)
 """
+
+_UTXOS = _UTXOS_OF.format(coins="coin c INDEXED BY coin_unspent")
+
+_CONFIRMED_AMOUNTS = """
+SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent
+    WHERE NOT spent AND NOT unlisted AND txid NOT IN (SELECT txid FROM tx WHERE height IS NULL)
+"""
+
+_PENDING_SPENDS = """
+SELECT s.txid, s.vout FROM tx t CROSS JOIN spend s ON s.by = t.txid WHERE t.height IS NULL AND t.txid NOT IN uncounted
+"""
+
+_POINTS_AT_ONCE = 5_000
+"""SQLite takes at most 32,766 values in one statement."""
 
 _TOTALS = f"""
 SELECT coalesce(sum(iif(iif(height, height <= ? - iif(minted, ?, 0), own AND NOT minted), sats, 0)), 0),
@@ -207,9 +221,27 @@ class WalletDb(SqliteFile):
 
     def coins(self) -> list[Utxo]:
         """Return all UTXOs, oldest first."""
+        return self._utxos(_UTXOS)
+
+    def coins_among(self, points: Collection[OutPoint]) -> list[Utxo]:
+        """Return those of `coins` that have one of these outpoints."""
+        if not 0 < len(points) <= _POINTS_AT_ONCE:
+            return [held for held in self.coins() if held.coin.outpoint in points]
+        listed = ", ".join(["(?, ?)"] * len(points))
+        coins = f"(VALUES {listed}) CROSS JOIN coin c ON c.txid = column1 AND c.vout = column2"
+        values = (value for point in points for value in (point.txid, point.vout))
+        return self._utxos(_UTXOS_OF.format(coins=coins), *values)
+
+    def confirmed_amounts(self) -> list[tuple[int, bytes, int]]:
+        """Return the sats, txid and output index of each confirmed UTXO. This is much faster than `coins`."""
+        with self.reading():
+            spent = set(self.rows(_PENDING_SPENDS))
+            return [row for row in self.rows(_CONFIRMED_AMOUNTS) if row[1:] not in spent]
+
+    def _utxos(self, query: str, *values: object) -> list[Utxo]:
         with self.reading():
             tip = self.scans.state.reached
-            rows = self.rows(f"{_UTXOS} ORDER BY t.height IS NULL, t.height, c.txid, c.vout")
+            rows = self.rows(f"{query} ORDER BY t.height IS NULL, t.height, c.txid, c.vout", *values)
         return [
             Utxo(
                 Coin(OutPoint(txid, vout), sats, WalletPath(branch, index)),
