@@ -47,14 +47,16 @@ class FileWatch:
         """Watch for commits to all wallet databases, also to those that do not exist yet."""
         return cls({datadir.path: _OF_FOLDER})
 
-    def reset(self) -> None:
-        """Forget the changes so far, and follow the files that were replaced."""
+    def reset(self) -> bool:
+        """Forget the changes so far, and follow the files that were replaced. Return True if any was noticed."""
         if self._inotify < 0:
-            return
+            return False
+        events = b""
         with suppress(BlockingIOError):
-            os.read(self._inotify, 65_536)
+            events = os.read(self._inotify, 65_536)
         added = [self._libc.inotify_add_watch(self._inotify, *watched) for watched in self._masks.items()]
         self.descriptor = self._inotify if min(added) >= 0 else None
+        return bool(events)
 
     def wait(
         self,
@@ -63,8 +65,8 @@ class FileWatch:
         sockets: Callable[[], Iterable[Pollable]] = tuple,
         *,
         gather_s: float = 0,
-    ) -> None:
-        """Sleep until a change, input on `sockets()` or the monotonic time `until_s`, and then `reset`.
+    ) -> bool:
+        """Sleep until a change, input on `sockets()` or the monotonic time `until_s`, and then return `reset()`.
 
         This takes at least `pause_s`. After a change it takes `gather_s` more, so that the writer can finish.
         """
@@ -78,7 +80,7 @@ class FileWatch:
                 end_s = max(end_s, time.monotonic() + gather_s)
         if (left_s := end_s - time.monotonic()) > 0:
             time.sleep(left_s)
-        self.reset()
+        return self.reset()
 
     def close(self) -> None:
         """Stop watching. Safe to call twice."""

@@ -9,8 +9,8 @@ from cluster.io.storage.datadir import DataDir
 
 __all__ = ["Commits"]
 
-_PAUSE_S = 0.1
-"""The shortest time between two looks at a database."""
+_PAUSE_S, _POLL_S = 0.02, 0.1
+"""The shortest time between two looks at a database, and that time where commits cause no event."""
 
 
 class Commits:
@@ -26,7 +26,8 @@ class Commits:
             loop = asyncio.get_running_loop()
             self._watch.reset()
             self._next = loop.create_future()
-            loop.call_later(_PAUSE_S, self._listen, self._next)
+            pause_s = _POLL_S if self._watch.descriptor is None else _PAUSE_S
+            loop.call_later(pause_s, self._listen, self._next)
         return self._next
 
     def close(self) -> None:

@@ -13,6 +13,7 @@ from assent._client.stamps import file_id, file_stamp
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Progress
 from assent.service.late_deposits import LateDeposits
+from assent.service.pacing import Pacer
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.io.storage.datadir import DataDir
@@ -23,11 +24,6 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["drive_wallet"]
-
-_LOOK_EVERY_S = 0.25
-
-_BUSY_LOOK_EVERY_S = 0.1
-"""The pause after a round that had work. What arrives meanwhile shares the next round's fixed costs."""
 
 
 class _Outdated(BaseException):
@@ -90,12 +86,14 @@ def _drive_until_outdated(
             if client.book.of_wallet(wallet_id).is_moved:
                 worker.step()  # this syncs it, which no everyday command does any more
                 late.report()
+            # Nearly all records of a channel wallet are for its other thread, which must not wait for this one.
+            pacer = Pacer(watch, is_eager=not is_channel_wallet(wallet.known.wallet.charter))
             while worker.has_work() or service_file(datadir).exists():
-                pause_s = _BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S
+                had_work = worker.step()
                 late.report()
                 tidy()
                 check_files()
-                watch.wait(pause_s, worker.rests_until(), gather_s=_BUSY_LOOK_EVERY_S)
+                pacer.wait(worker.rests_until(), had_work=had_work)
                 check_files()
             tidy()  # `has_work` may have just found that a funding has expired
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TypeVar
+
+import zmq
 
 from assent._client.file_watch import wake_log_watches
 from assent._client.records import wallets_of_client
@@ -37,6 +40,12 @@ _Result = TypeVar("_Result")
 _LINGER_S = 30.0
 """How long the connection stays open after its last request, since another often follows."""
 
+_CHECK_EVERY_S = 1.0
+"""How often a silent connection checks whether it is still needed, and whether config.yaml has changed."""
+
+_ANNOUNCE_AFTER_S = 0.25
+"""How long verdicts gather before they wake the workers. A signature is a record, and so wakes them at once."""
+
 
 @dataclass(frozen=True, slots=True)
 class RequestNews:
@@ -62,11 +71,10 @@ class OpenRequests:
         self._progress, self._datadir, self._keys = progress, datadir, keys
         self._thread = TaskThread("coordinators")
         self._link: _Link | None = None
-        self._polling = self._thread.submit(self._poll)
 
     @property
     def is_connected(self) -> bool:
-        """True while `poll` has work to do."""
+        """True while the connection is open."""
         return self._link is not None
 
     @property
@@ -74,10 +82,9 @@ class OpenRequests:
         """False once the coordinators have been reported as unreachable, and None while no request needs them."""
         return None if (link := self._link) is None else not link.is_reported_down
 
-    def poll(self) -> None:
-        """Have the coordinators' messages handled. This does not wait."""
-        if self.is_connected and self._polling.done():
-            self._polling = self._thread.submit(self._poll)
+    def start(self) -> None:
+        """From now on, handle the coordinators' messages as they arrive."""
+        self._thread.between_tasks(self._serve)
 
     def reconnect(self) -> None:
         """Drop the connection, so that the next one goes to the coordinators of a new roster. This does not wait."""
@@ -109,22 +116,37 @@ class OpenRequests:
 
         return self._thread.submit(guarded).result()
 
+    def _serve(self, tasks: int) -> None:
+        """Wait for a message, a timer or the descriptor `tasks`, and handle the first two."""
+        with self._reporting_errors():
+            poller = zmq.Poller()
+            poller.register(tasks, zmq.POLLIN)
+            if self._link is None:
+                poller.poll()
+            elif self._link.await_work(poller):
+                self._poll()
+
     def _poll(self) -> None:
+        with self._reporting_errors():
+            if self._link is not None and self._link.is_obsolete():
+                self._disconnect()
+            if self._link is not None:
+                self._link.poll()
+
+    @contextmanager
+    def _reporting_errors(self) -> Iterator[None]:
         try:
             with self._disconnecting_on_error():
-                if self._link is not None and self._link.is_obsolete():
-                    self._disconnect()
-                if self._link is not None:
-                    self._link.poll()
+                yield
         except Exception as error:
-            self._progress(ServiceTrouble.of("coordinator connection", error))
+            with suppress(OSError):  # a log that cannot be written must not end the thread
+                self._progress(ServiceTrouble.of("coordinator connection", error))
 
     def _link_for(self, wallet_id: bytes) -> _Link:
         if self._link is not None and not self._link.knows(wallet_id):
             self._disconnect()
         if self._link is None:
             self._link = _Link(self._progress, self._datadir, self._keys)
-            wake_log_watches(self._datadir)  # the main loop must now call `poll`
         return self._link
 
     @contextmanager
@@ -158,12 +180,26 @@ class _Link:
         self._closings: dict[Closing, float] = {}
         self._used_at = self._reached_at = time.monotonic()
         self.is_reported_down = False
+        self._news: dict[bytes, tuple[object, RequestNews]] = {}
+        """The news of each request as a worker last got it, with the `_facts` that it was made from."""
+        self._check_at = 0.0
+        self._announce_at = math.inf
+
+    def await_work(self, poller: zmq.Poller) -> bool:
+        """Wait until `poll` has work, and return True. Return False earlier if something in `poller` is ready."""
+        sockets = self._connection.pollables()
+        for socket in sockets:
+            poller.register(socket, zmq.POLLIN)
+        due_at = min(self._connection.due_at, self._check_at, self._announce_at)
+        ready = poller.poll(max(0, math.ceil(1000 * (due_at - time.monotonic()))))
+        return time.monotonic() >= due_at or any(socket in sockets for socket, _ in ready)
 
     def knows(self, wallet_id: bytes) -> bool:
         return wallet_id in self._client.book.by_id
 
     def is_obsolete(self) -> bool:
         now_s = time.monotonic()
+        self._check_at = now_s + _CHECK_EVERY_S
         self._closings = {c: until for c, until in self._closings.items() if c.awaited and now_s < until}
         if self._client.signing or self._closings:
             self._used_at = now_s
@@ -174,6 +210,7 @@ class _Link:
         for view in self._client.signing.values():
             view.resend_if_lost()
         self._report_if_down()
+        self._announce_news()
 
     def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
         submit(self._progress, self._connection, subject, earlier, life_s)
@@ -185,10 +222,11 @@ class _Link:
         self._closings[closing] = time.monotonic() + CLOSING_LIFE_MS / 1000
 
     def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
+        views = self._client.signing
         return {
-            request_id: self._news_of(view)
-            for request_id, view in self._client.signing.items()
-            if view.subject.wallet.wallet_id == wallet_id and only in (b"", request_id)
+            request_id: self._current_news(request_id)
+            for request_id in (views.keys() & {only} if only else views)
+            if views[request_id].subject.wallet.wallet_id == wallet_id
         }
 
     def forget(self, request_ids: Collection[bytes]) -> None:
@@ -199,6 +237,32 @@ class _Link:
 
     def disconnect(self) -> None:
         self._resources.close()
+
+    def _announce_news(self) -> None:
+        """Wake the workers if a request has changed since they asked, but only a few times a second."""
+        if time.monotonic() < self._announce_at:
+            self._announce_at = min(self._announce_at, time.monotonic() + _ANNOUNCE_AFTER_S)
+            return
+        self._announce_at = math.inf
+        self._news = {key: known for key, known in self._news.items() if key in self._client.signing}
+        if any(map(self._has_changed, self._client.signing)):
+            wake_log_watches(self._datadir)
+
+    def _current_news(self, request_id: bytes) -> RequestNews:
+        if self._has_changed(request_id):
+            view = self._client.signing[request_id]
+            self._news[request_id] = self._facts(view), self._news_of(view)
+        return self._news[request_id][1]
+
+    def _has_changed(self, request_id: bytes) -> bool:
+        known = self._news.get(request_id)
+        return known is None or known[0] != self._facts(self._client.signing[request_id])
+
+    def _facts(self, view: SigningView) -> object:
+        """Return all that a request's news depends on. Working out who must still approve costs far more."""
+        nodes = [(key, node.reach, node.verdict) for key, node in view.nodes.items()]
+        votes = view.votes.replies(), view.votes.approvers(), view.votes.air_gap
+        return self._client.roster, view.state, view.codes, view.final, view.parts, nodes, votes
 
     def _news_of(self, view: SigningView) -> RequestNews:
         verdicts = Verdicts(self._client.roster)

@@ -41,7 +41,7 @@ from cluster.protocol.roster.roster import Roster
 
 __all__ = ["serve"]
 
-_IDLE_MS, _CONNECTED_MS, _ANSWERING_MS = 500, 100, 20
+_IDLE_MS, _ANSWERING_MS = 500, 20
 """How long the loop waits for the control socket, according to what else it must look at."""
 
 _LOOK_AT_ALL_S = 600.0
@@ -74,6 +74,7 @@ def serve(
         parts.start()
         start_completing(progress, datadir, keys)
         requests = OpenRequests(progress, datadir, keys)
+        requests.start()
         wallets = _Wallets(progress, datadir, keys, requests, parts, board)
         start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
         devices = DeviceRequests(progress, datadir, keys, wallets.roster)
@@ -90,9 +91,8 @@ def serve(
             while not is_stopped():
                 parts.start()
                 wallets.start_workers()
-                requests.poll()
-                if devices.is_busy or requests.is_connected:
-                    sleeper.pause(_ANSWERING_MS if devices.is_busy else _CONNECTED_MS)
+                if devices.is_busy:
+                    sleeper.pause(_ANSWERING_MS)
                 else:
                     sleeper.rest(0.0 if parts.stopped else wallets.rests_until())
                 devices.deliver()

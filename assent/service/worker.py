@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from enum import Enum, auto
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
@@ -54,6 +56,9 @@ _MOST_REQUESTS, _MOST_BROADCASTS = 50, 100
 _MOST_ROUND_S = 1.0
 """How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
 
+_LONGEST_BUSY_REST_S = 2.0
+"""The longest rest with open payments. No file announces a suspension, a lost connection or room in the quota."""
+
 _URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 
 _QUIET_TRIES = 3
@@ -92,6 +97,8 @@ class WalletWorker:
         self._loops: LoopDriver | None = None
         self._claims = Retry(_LONGEST_RETRY_S)
         self._sync_at = self._load_all_at = 0.0
+        self._step_at = 0.0
+        """When the first of the known steps is due."""
         self._statuses: dict[bytes, Status] = {}
         self._due_ids: set[bytes] = set()
         self._unusual: object = None
@@ -134,7 +141,12 @@ class WalletWorker:
 
     def rests_until(self) -> float:
         """Return the monotonic time until which only a new record or a commit can make a step due."""
-        return max(self._sync_at, self._reconnect.due_at) if self._is_at_rest() else 0.0
+        sync_at = max(self._sync_at, self._reconnect.due_at)
+        if self._is_at_rest():
+            return sync_at
+        if not self._stamp or self._wallet.ledger.index.queue.batch_groups():
+            return 0.0
+        return min(sync_at, self._step_at, time.monotonic() + _LONGEST_BUSY_REST_S)
 
     def _is_at_rest(self) -> bool:
         has_open = any(self._state.holders()) or self._wallet.ledger.index.queue.has_unfinished()
@@ -162,6 +174,7 @@ class WalletWorker:
                 state = self._state = refresh(ledger, *self._due_ids)
             self._stamp, self._version = log_stamp(self._datadir), version
             self._attempts = ledger.stops_and_attempts
+        self._step_at = 0.0
         if state.to_close():
             self._driver.close_requests()
         if state.graph.is_current:
@@ -234,7 +247,7 @@ class WalletWorker:
         """Sync, and return False if nothing can have changed. That case does without the client's lock."""
         wallet, before, self._synced = self._wallet, self._synced, None
         inputs = self._inputs()
-        is_quiet = inputs == before and self._is_at_rest() and time.monotonic() < self._load_all_at
+        is_quiet = inputs == before and time.monotonic() < self._load_all_at and self._is_state_current()
         if is_quiet and not has_unfinished_swaps(wallet.book, wallet.swaps):
             wallet.read_blocks()
             if has_news := self._inputs() != inputs:
@@ -244,6 +257,13 @@ class WalletWorker:
             has_news = True
         self._synced = inputs
         return has_news
+
+    def _is_state_current(self) -> bool:
+        """Return True if no step was taken since the payments were loaded, and no deadline has passed."""
+        ledger = self._wallet.ledger
+        state = replace(self._state, now_ms=ledger.now_ms())
+        is_late = any(map(state.due_stop, state.driven)) or ledger.index.queue.overdue(state.now_ms)
+        return bool(self._stamp) and not is_late
 
     def _inputs(self) -> object:
         return log_stamp(self._datadir), self._wallet.book.version(), self._wallet.backend_and_tip
@@ -274,7 +294,8 @@ class WalletWorker:
                 retry.restart()
 
     def _due_steps(self) -> list[_Step]:
-        steps = (step for step in self._steps() if not self._suspended.holds_back(step.payment))
+        steps = [step for step in self._steps() if not self._suspended.holds_back(step.payment)]
+        self._step_at = min((self._retry_of(step).due_at for step in steps), default=math.inf)
         return sorted((step for step in steps if self._retry_of(step).is_due), key=self._rank)
 
     def _steps(self) -> Iterator[_Step]:

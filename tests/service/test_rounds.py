@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import time
 from unittest import mock
 
 import pytest
+from worlds.homely import PASS
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
+from worlds.spends import RESCUE
 
+from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.refused_coins import Objection
+from assent._client.payments.queued import draft_next
+from assent.service.requests import _Link
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
+from cluster.io.walletdb.database import WalletDb
+from taproot import Network, script_to_address
 
 ASKING = POLICY.replace("then: approve", "then: ask")
 
@@ -92,3 +101,94 @@ def test_an_unexpected_error_with_one_transaction_keeps_back_no_other(make):
     with pocket.serving():
         assert pocket.serve(5, lambda: pocket.payees() == [2])
     assert pocket.troubles()
+
+
+def spy(owner, name):
+    return mock.patch.object(owner, name, autospec=True, side_effect=getattr(owner, name))
+
+
+MANY_COINS = range(100_000, 250_000, 1_000)
+
+
+def drafted(pocket, *submissions):
+    """Queue payments, draft them in one round, and return the amounts of each one's coins."""
+    assert set(pocket.codes(*submissions)) == {"new"}
+    with pocket.program() as (wallet, authority):
+        wallet.sync()
+        ids = [wallet.ledger.index.with_key(given.order.key) for given in submissions]
+        assert not draft_next(wallet, authority, ids)
+        attempts = [wallet.ledger.index.load(payment_id).attempts[0] for payment_id in ids]
+        return [sorted(wallet.book.coin(point).amount_sats for point in a.inputs) for a in attempts]
+
+
+def test_a_round_finds_coins_for_each_amount_without_loading_all(make):
+    pocket = make(*MANY_COINS)
+    with spy(WalletDb, "coins") as all_coins, spy(WalletDb, "coins_among") as some:
+        drafted(pocket, submission(1, sats=110_000), submission(2, sats=180_000))
+        _, loaded = some.call_args.args
+        [large] = drafted(pocket, submission(3, sats=5_000_000))
+    with pocket.program() as (wallet, _):
+        amounts = {wallet.book.coin(point).amount_sats for point in loaded}
+    assert {109_000, 111_000, 179_000, 181_000, 249_000} <= amounts and len(amounts) < 60
+    assert sum(large) > 5_000_000 and not all_coins.called
+
+
+@pytest.mark.parametrize("payee", [1, 2], ids=["retry", "another payment"])
+def test_the_coin_of_a_stopped_payment_is_loaded_whatever_its_amount(make, payee):
+    pocket = make(175_500)
+    assert drafted(pocket, submission(1)) == [[175_500]]
+    pocket("cancel")
+    pocket.earn(*MANY_COINS)
+    assert drafted(pocket, submission(payee, key="second")) == [[175_500]]
+
+
+def test_a_refused_coin_is_not_spent_while_a_coin_outside_the_shortlist_would_do(make):
+    pocket = make(*MANY_COINS)
+    with pocket.program() as (wallet, _):
+        others = (held.coin.outpoint for held in wallet.book.coins() if held.coin.amount_sats != 175_000)
+        wallet.ledger.refused.store(dict.fromkeys(others, Objection.POSSIBLE))
+    assert drafted(pocket, submission(1)) == [[175_000]]
+
+
+def test_waiting_payments_are_not_read_again_until_something_changes(make):
+    pocket = make(*[100_000] * 3, policy=ASKING)
+    pocket.submit(*map(submission, (1, 2, 3)))
+    with pocket.serving():
+        pocket.serve(10)
+        with spy(PaymentIndex, "load") as load, spy(_Link, "_news_of") as news:
+            pocket.serve(10)
+        assert (load.call_count, news.call_count) == (0, 0)
+        pocket.worker.step()
+        assert pocket.worker.rests_until() > time.monotonic()
+        pocket.answer(pocket.questions()[0], yes=False)
+        with mock.patch("assent.service.requests.wake_log_watches") as wake:
+            for _ in range(4):
+                pocket._requests._call(pocket._requests._poll)
+        assert wake.called
+        pocket.serve(2)
+    assert sorted(pocket.statuses(1, 2, 3)) == ["awaiting_approval", "awaiting_approval", "failed"]
+
+
+def test_after_a_restart_a_broadcast_does_not_wait_for_the_requests_to_be_resumed(make, monkeypatch):
+    pocket = make(*[100_000] * 8, policy=ASKING)
+    pocket.submit(*map(submission, range(1, 9)))
+    with mock.patch.object(pocket.node, "send", side_effect=ChainFault("away")), pocket.serving():
+        assert pocket.serve(10, lambda: len(pocket.questions()) == 8)
+        pocket.answer(pocket.questions()[-1])
+        pocket.serve(3)
+    monkeypatch.setattr("assent.service.worker._MOST_REQUESTS", 2)
+    with pocket.serving():
+        pocket.worker.step()
+    assert len(pocket.payees()) == 1
+
+
+def test_after_a_restart_a_rescue_is_resumed_before_other_payments(make):
+    to = script_to_address(RESCUE, Network.REGTEST)
+    pocket = make(100_000, 100_000, policy=f"{ASKING}rescue: {{to: {to}, fee: 50_000sat, then: ask}}\n")
+    pocket("rescue", "--to", to, "--fee-rate", "5sat/vB", "--timeout", "1s", *PASS, fails=5)
+    pocket.earn(100_000, 100_000)
+    drafted(pocket, submission(1), submission(2))
+    with pocket.serving(), spy(_Link, "send") as send:
+        pocket.worker.step()
+    first, *others = (call.args[1].spend.outputs[0].script_pubkey for call in send.call_args_list)
+    assert first == RESCUE and others

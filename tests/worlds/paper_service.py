@@ -114,8 +114,7 @@ class ServedPocket(Pocket):
         """Run the service's loop for this many simulated seconds. Return True as soon as `until()` is true."""
         end = time.monotonic() + seconds
         while not until() and time.monotonic() < end:
-            self._requests.poll()
-            self._requests._polling.result()
+            self._requests._call(self._requests._poll)
             if not (self.worker.has_work() and self.worker.step()):
                 _run_briefly(self.world)
         return bool(until())
