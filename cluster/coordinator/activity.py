@@ -5,8 +5,6 @@ Everything shown is signed by its author, and the receiver verifies it.
 
 from __future__ import annotations
 
-from itertools import islice
-
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
@@ -18,6 +16,7 @@ from cluster.protocol.messages.codec import Message, encode
 from cluster.protocol.messages.kinds import KINDS, Kind, SignedMessage
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 
 PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
@@ -31,6 +30,12 @@ MAX_QUERIES = 32
 
 ROUND_MS, PER_ROUND = 250, 16
 """New votes are sent after 250 ms, by when most requests are signed, and for at most 16 requests per receiver."""
+
+VERDICTS_PER_HELLO = 192
+"""How many verdicts a node is shown between two of its greetings, apart from those on rescues and refused requests.
+
+Votes get no answer, so the greetings set the pace: a node that is too busy to greet is sent no more.
+"""
 
 MISSED_HELLO_MS = 7_500
 """A node whose greetings are this far apart has missed one, and so may have missed votes too."""
@@ -53,6 +58,7 @@ class ActivityHandler:
         self._queries: dict[bytes, tuple[int, int]] = {}
         self._unsent: dict[bytes, dict[bytes, None]] = {}
         self._hello_at_ms: dict[bytes, int] = {}
+        self._shown: dict[bytes, int] = {}
         self._due_ms: int | None = None
 
     # The list of requests.
@@ -122,6 +128,8 @@ class ActivityHandler:
         if header.kind in _VOTING_KINDS and (job := self._jobs.whole.get(header.request_id)):
             has_replies = header.kind is not Kind.VERDICT  # a client gets the verdicts with its status
             self._schedule(job, (*job.nodes, job.client) if has_replies else job.nodes, now_ms)
+        elif header.kind is Kind.HELLO:
+            self._shown.pop(header.sender, None)
         elif header.kind is Kind.HEARTBEAT:  # only nodes send these, one with each greeting
             if now_ms - self._hello_at_ms.get(header.sender, -MISSED_HELLO_MS) >= MISSED_HELLO_MS:
                 self._refusals.show_to(header.sender)
@@ -143,8 +151,21 @@ class ActivityHandler:
                     job for i in request_ids if (job := self._jobs.whole.get(i)) and job.state == State.OPEN
                 ]
                 waiting = jobs if self._presence.serves(receiver, now_ms) else []
-                for job in islice(waiting, PER_ROUND):
-                    self._people.send_votes(job, receiver, turn)
-                self._unsent[receiver] = dict.fromkeys(job.request_id for job in waiting[PER_ROUND:])
+                self._unsent[receiver] = dict.fromkeys(job.request_id for job in waiting)
+                self._send_round(waiting, receiver, turn)
             self._due_ms = now_ms + ROUND_MS if any(self._unsent.values()) else None
         return self._due_ms
+
+    def _send_round(self, jobs: list[Job], receiver: bytes, turn: Turn) -> None:
+        """Send the votes on the urgent requests first, and then on the newest."""
+        for job in sorted(jobs, key=lambda job: (not _is_urgent(job), -job.made_at_ms))[:PER_ROUND]:
+            shown = self._shown.get(receiver, 0)
+            if shown >= VERDICTS_PER_HELLO and receiver in job.nodes and not _is_urgent(job):
+                return
+            self._shown[receiver] = shown + max(1, len(job.verdicts))
+            self._people.send_votes(job, receiver, turn)
+            del self._unsent[receiver][job.request_id]
+
+
+def _is_urgent(job: Job) -> bool:
+    return job.is_urgent or any(is_owners_refusal(verdict) for verdict, _ in job.verdicts.values())

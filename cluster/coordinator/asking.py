@@ -12,11 +12,11 @@ from __future__ import annotations
 from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.job import Job, State, nodes_of
 from cluster.coordinator.news import PaymentNotifier
+from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.signing_replies import SigningReplies
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose
+from cluster.protocol.messages.kinds import Decision, Final
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -29,13 +29,13 @@ MAX_WAIT_MS = 5_000
 class ProposalFanout:
     """Chooses which nodes get a signing request first. It tries the previous payment's signers before the others."""
 
-    def __init__(self, presence: Presence, choice: QuorumSelector, replies: SigningReplies) -> None:
+    def __init__(self, presence: Presence, choice: QuorumSelector, calls: NodeCalls) -> None:
         self._presence = presence
         self._choice = choice
-        self._replies = replies
+        self._calls = calls
         self._last_signers: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
         self._patience_ms = PATIENCE_MS
-        self.news = PaymentNotifier(replies)
+        self.news = PaymentNotifier()
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
         """Return the nodes to ask for a signature first: the previous payment's signers if online, else all nodes."""
@@ -52,7 +52,7 @@ class ProposalFanout:
             self._last_signers.pop(_key(job), None)
             self.news.before_asking(job.spared, turn)
             for node in sorted(job.spared):
-                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._calls.propose_first(job, node, turn)
             job.spared = frozenset()
 
     def due_ms(self, job: Job) -> int:

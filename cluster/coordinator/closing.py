@@ -6,13 +6,13 @@ A proof is stored, and resent until each node has sent a receipt, so that a node
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from itertools import islice
 
 from cluster.coordinator.job import State
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing import SigningHandler
-from cluster.coordinator.signing_replies import REPEAT_MS
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
 from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Decision, Kind, Verdict
@@ -28,6 +28,9 @@ KEPT_MS = 7 * 24 * 3_600_000
 
 ROUND_MS, PER_ROUND = 250, 8
 """A node is sent at most 8 proofs per client in 250 ms, so that no client can make it exceed its own rate limit."""
+
+PLACES = 32
+"""How many of one client's proofs a node may leave unanswered."""
 
 
 @dataclass(slots=True)
@@ -47,6 +50,7 @@ class ClosingHandler:
         self._presence = presence
         self._signing = signing
         self._by_client: dict[bytes, dict[bytes, _Closing]] = {}
+        self._windows: dict[tuple[bytes, bytes], Window] = {}
         self._is_pending = False
         self._next_round_ms = 0
 
@@ -57,6 +61,9 @@ class ClosingHandler:
             self._close(message, turn)
         elif closing := self._by_client.get(message.body.client, {}).get(header.request_id):
             closing.confirmed.add(header.sender)
+            self._window(message.body.client, header.sender).answered(
+                header.request_id, turn.now.monotonic_ms
+            )
 
     def is_withdrawn(self, request: Message) -> bool:
         """Return True if the sender of a request has closed it. Its processes can send the two in either order."""
@@ -86,8 +93,8 @@ class ClosingHandler:
             self._forget_old(turn.now.wall_ms)
             for node in self._nodes:
                 if self._presence.serves(node, now_ms) and self._presence.has_greeted(node):
-                    for closings in self._by_client.values():
-                        self._send(closings, node, turn)
+                    for client in self._by_client:
+                        self._send(client, node, turn)
         return self._next_round_ms if self._is_pending else None
 
     def _close(self, message: Message, turn: Turn) -> None:
@@ -121,14 +128,27 @@ class ClosingHandler:
             for request_id in [i for i, closing in closings.items() if closing.until_ms < wall_ms]:
                 del closings[request_id]
 
-    def _send(self, closings: dict[bytes, _Closing], node: bytes, turn: Turn) -> None:
+    def _window(self, client: bytes, node: bytes) -> Window:
+        return self._windows.setdefault((client, node), Window(PLACES))
+
+    def _send(self, client: bytes, node: bytes, turn: Turn) -> None:
+        """Send the newest proofs that were never sent, and then those sent longest ago. Their pause does not grow."""
+        closings = self._by_client[client]
+        window = self._window(client, node)
         now_ms = turn.now.monotonic_ms
         unconfirmed = [closing for closing in reversed(closings.values()) if node not in closing.confirmed]
         readable = (
             c for c in unconfirmed if c.proof.close or not self._presence.is_behind(node, c.topic.wallet_id)
         )
-        due = (c for c in readable if node not in c.sent_at_ms or now_ms - c.sent_at_ms[node] >= REPEAT_MS)
-        for closing in islice(due, PER_ROUND):
-            closing.sent_at_ms[node] = now_ms
-            turn.send_about(closing.topic, Kind.CLOSE_RELAY, node, closing.proof)
+        due = (
+            closing
+            for closing in readable
+            if now_ms - closing.sent_at_ms.get(node, -FIRST_PAUSE_MS) >= FIRST_PAUSE_MS
+            and not window.awaits(closing.topic.request_id, now_ms)
+        )
+        for closing in sorted(due, key=lambda closing: closing.sent_at_ms.get(node, 0))[:PER_ROUND]:
+            if window.has_room(now_ms):
+                closing.sent_at_ms[node] = now_ms
+                sent = turn.send_about(closing.topic, Kind.CLOSE_RELAY, node, closing.proof)
+                window.sent(closing.topic.request_id, len(sent.letter), now_ms)
         self._is_pending = self._is_pending or bool(unconfirmed)

@@ -329,15 +329,19 @@ class Coordinator:
                 "letter-version", "the message has a tail, which a peer of an unknown release may refuse"
             )
         was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
+        was_offline = not self.presence.online(sender, turn.now.monotonic_ms)
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()
+            self._freezes.greeted(sender, turn)
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
             self.refusals.show_to(sender)
-            self._freezes.greeted(sender, turn)
             self.running_freezes.greeted(sender)
+        elif was_away and role == "node":
+            self.signing.reconnected(sender, turn, was_offline=was_offline)
+            self.people.reconnected(sender)
         if (started or was_away) and role == "node":
             self.policies.greeted(sender, turn)
         self.presence.receive_clock(opened, turn.now.wall_ms)
@@ -369,6 +373,7 @@ class Coordinator:
     def dispatch(self, message: Message, turn: Turn) -> None:
         """Pass a verified message to its handler. Unlike `receive`, this does not mark the sender as online."""
         kind = message.header.kind
+        self.signing.calls.observe(message.header, turn.now.monotonic_ms)
         self._activity.observe(message, turn)
         self.refusals.note(message, turn)
         if kind not in SIGNING and kind not in self.parts.quiet:

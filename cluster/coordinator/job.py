@@ -8,9 +8,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from cluster.coordinator.mailbox import Mail
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.activity import Activity, ActivityEntry
 from cluster.protocol.messages.kinds import (
+    NO_ID,
     Decision,
     Final,
     Kind,
@@ -37,6 +40,9 @@ LONGEST_REST_MS = 10 * 60_000
 
 NONCES_FOLLOW_MS = 1_000
 """How long after a node's approval to wait for its nonces, which it sends unprompted, before requesting them."""
+
+NEW_FOR_MS = 30_000
+"""How long the messages about a request that has just arrived pass those about older ones."""
 
 
 class State(StrEnum):
@@ -106,7 +112,11 @@ class Job:
     doubts: set[tuple[bytes, bytes]] = field(default_factory=set)
     lost_at_ms: int | None = None
     asked_at_ms: dict[bytes, int] = field(default_factory=dict)
-    said_at_ms: dict[tuple[Kind, bytes], int] = field(default_factory=dict)
+    backoffs: dict[tuple[Kind, bytes, bytes], Backoff] = field(default_factory=dict)
+    unproposed: set[bytes] = field(default_factory=set)
+    """The nodes whose first proposal is still queued."""
+    rejections: tuple[Mail, ...] = ()
+    """The approvers' latest replies that are rejections."""
     approved_at_ms: dict[bytes, int] = field(default_factory=dict)
     ask_again_at_ms: dict[bytes, int] = field(default_factory=dict)
     untold: bool = False
@@ -138,6 +148,22 @@ class Job:
         """The id of the request."""
         return self.subject.request_id
 
+    @property
+    def is_urgent(self) -> bool:
+        """True for a rescue, and for a request that an approver rejects. Its pauses do not grow."""
+        return self.subject.claims_rescue or bool(self.rejections)
+
+    def is_new(self, now: Now) -> bool:
+        """Return True if the request has just arrived from its client."""
+        return bool(self.begun_at_ms) and now.monotonic_ms - self.begun_at_ms < NEW_FOR_MS
+
+    def backoff(self, kind: Kind, node: bytes, session_id: bytes = NO_ID) -> Backoff:
+        """Return the pause before a message of this kind goes to a node again."""
+        key = kind, node, session_id
+        if key not in self.backoffs:
+            self.backoffs[key] = Backoff()
+        return self.backoffs[key]
+
     def waits(self, now: Now) -> bool:
         """Return True while signing is paused so that the nodes can resend a session that this coordinator lost."""
         return self.holds_until_ms is not None and now.monotonic_ms < self.holds_until_ms
@@ -157,8 +183,12 @@ class Job:
         return node in self.verdicts and self.verdicts[node][0].expires_at_ms <= now.wall_ms + NONCE_MARGIN_MS
 
     def wants_verdict(self, node: bytes, now: Now) -> bool:
-        """Return True if the node should be asked for its verdict, because none is stored or it needs refreshing."""
+        """Return True if the node should be asked for its verdict, because none is stored or it needs refreshing.
+
+        A verdict that came unasked does not suffice: only a proposal makes the node send what this coordinator lost.
+        """
         is_due = node in self.ask_again_at_ms and self.ask_again_at_ms[node] <= now.monotonic_ms
+        is_due = is_due or self.backoff(Kind.PROPOSE, node).sent_ms is None
         return node not in self.spared and (node not in self.verdicts or self.stale(node, now) or is_due)
 
     def approving(self, now: Now) -> list[bytes]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
 
@@ -19,7 +20,7 @@ class Mail:
     letter: Message
     count: int
     receipts: dict[bytes, Message] = field(default_factory=dict)
-    told_at_ms: dict[bytes, int] = field(default_factory=dict)
+    backoffs: dict[bytes, Backoff] = field(default_factory=dict)
 
 
 class Mailbox:

@@ -10,10 +10,10 @@ from collections import deque
 from collections.abc import Container
 
 from cluster.coordinator.job import Job
-from cluster.coordinator.signing_replies import SigningReplies
+from cluster.coordinator.node_calls import send_proposal
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose
+from cluster.protocol.messages.kinds import Decision, Final, Kind
 
 RUN = 3
 BATCH_MS = 250
@@ -28,8 +28,7 @@ LATE = 64
 class PaymentNotifier:
     """The in-memory queue of payments that some node has not been notified of."""
 
-    def __init__(self, replies: SigningReplies) -> None:
-        self._replies = replies
+    def __init__(self) -> None:
         self._run = 0
         self._run_until_ms = 0
         self._batch: list[Job] = []
@@ -46,6 +45,8 @@ class PaymentNotifier:
             node for node, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE
         )
         self.refused.append((now_ms, job.request_id, frozenset(refusing)))
+        job.spared |= job.unproposed
+        job.unproposed.clear()
         for member in job.subject.wallet.charter.members:
             if member.identity not in job.spared:
                 turn.send_about(job, Kind.FINAL, member.identity, final)
@@ -97,4 +98,4 @@ class PaymentNotifier:
     def _notify(self, job: Job, node: bytes, turn: Turn) -> None:
         assert job.final is not None  # only signed jobs are queued
         turn.send_about(job, Kind.FINAL, node, job.final)
-        self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+        send_proposal(job, job.request, node, turn)

@@ -7,14 +7,18 @@ approver's signature. A reply is stored before it is relayed, and is resent unti
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
 from cluster.coordinator.keygens import Keygens
 from cluster.coordinator.mailbox import Mail, Mailbox
+from cluster.coordinator.node_calls import send_proposal, traffic_of
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
+from cluster.coordinator.send_queues import SendQueues
+from cluster.coordinator.signing_replies import SigningReplies
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_VOTES, Activity, ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
@@ -73,6 +77,7 @@ class PeopleHandler:
         self._wallets = wallets
         self._signing_replies = SigningReplies(presence)
         self._mailbox = mailbox
+        self._relays = SendQueues()
         self._ended_at_ms: dict[bytes, int] = {}
         self._checked_at_ms: int | None = None
 
@@ -230,6 +235,7 @@ class PeopleHandler:
         reply = self._replies.get(message.header.request_id, {}).get(body.person)
         if reply is not None and body.said_at_ms >= _body(reply).said_at_ms:
             reply.receipts[node] = message
+            self._relays.answered(node, reply.letter.signed.signature, turn.now.monotonic_ms)
 
     # Timers and node events.
 
@@ -247,14 +253,23 @@ class PeopleHandler:
                 elif now_ms - self._ended_at_ms.setdefault(request_id, now_ms) >= ENDED_FOR_MS:
                     del self._ended_at_ms[request_id]
                     self._mailbox.drop(Kind.PERSON_SAYS, request_id)
-        return self._checked_at_ms + REPEAT_MS if self._replies else None
+        return (
+            min([self._checked_at_ms + FIRST_PAUSE_MS, *self._relays.tick(turn)]) if self._replies else None
+        )
 
     def greeted(self, node: bytes) -> None:
-        """Arrange to resend all approvers' replies to a node that restarted or reconnected and may have lost them."""
+        """Arrange to resend all approvers' replies to a node that restarted and may have lost them."""
         for replies in self._replies.values():
             for reply in replies.values():
                 reply.receipts.pop(node, None)
-                reply.told_at_ms.pop(node, None)
+        self._relays.restarted(node)
+        self.reconnected(node)
+
+    def reconnected(self, node: bytes) -> None:
+        """End the pauses before the replies that a node lacks are sent again."""
+        for replies in self._replies.values():
+            for reply in replies.values():
+                reply.backoffs.pop(node, None)
         self._checked_at_ms = None
 
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
@@ -266,30 +281,40 @@ class PeopleHandler:
             self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
     def _relay(self, job: Job, turn: Turn) -> None:
-        for reply in self._replies.get(job.subject.request_id, {}).values():
-            for node in self._lacking(job, reply, turn) if _heeds(job, _body(reply)) else ():
-                reply.told_at_ms[node] = turn.now.monotonic_ms
-                if node not in job.verdicts:
-                    self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
-                self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
+        replies = self._replies.get(job.request_id, {})
+        job.rejections = tuple(reply for reply in replies.values() if not _body(reply).yes)
+        for person, reply in replies.items():
+            for node in (member.identity for member in job.subject.wallet.charter.members):
+                if self._lacks(node, job, reply, turn):
+                    send, key = partial(self._send_reply, node, job, reply), reply.letter.signed.signature
+                    self._relays.add(node, traffic_of(job, turn.now), person, key, send, turn)
 
-    def _lacking(self, job: Job, reply: Mail, turn: Turn) -> list[bytes]:
-        """Return the online nodes that still need to be sent an approver's decision on this request.
+    def _send_reply(self, node: bytes, job: Job, reply: Mail, turn: Turn) -> int:
+        is_latest = self._replies.get(job.request_id, {}).get(reply.letter.header.sender) is reply
+        if not is_latest or not self._lacks(node, job, reply, turn):
+            return 0
+        size = 0 if node in job.verdicts else send_proposal(job, job.request, node, turn)
+        size += len(turn.send_about(job, Kind.PERSON_RELAY, node, PersonRelay(reply.letter.signed)).letter)
+        backoff = reply.backoffs.setdefault(node, Backoff())
+        if job.is_urgent:
+            backoff.reset()
+        backoff.sent(turn.now.monotonic_ms, size)
+        return size
+
+    def _lacks(self, node: bytes, job: Job, reply: Mail, turn: Turn) -> bool:
+        """Return True if a node is online, and is due to be sent an approver's decision on this request.
 
         A node normally gets the decision only after it has sent its verdict. A refused request collects no more
         verdicts, so there the decision goes to the nodes without one too.
         """
         now_ms = turn.now.monotonic_ms
-        spends = {node: verdict.spend_id for node, (verdict, _) in job.verdicts.items()}
-        default_spend_id = job.subject.spend_id if job.state == State.REFUSED else b""
-        return [
-            node
-            for node in (member.identity for member in job.subject.wallet.charter.members)
-            if node not in reply.receipts
-            and spends.get(node, default_spend_id) == job.subject.spend_id
-            and self._presence.online(node, now_ms)
-            and now_ms - reply.told_at_ms.get(node, now_ms - REPEAT_MS) >= REPEAT_MS
-        ]
+        if node in reply.receipts or not _heeds(job, _body(reply)) or not self._presence.online(node, now_ms):
+            return False
+        if node in reply.backoffs and not reply.backoffs[node].is_due(now_ms):
+            return False
+        if node in job.verdicts:
+            return job.verdicts[node][0].spend_id == job.subject.spend_id
+        return job.state == State.REFUSED
 
     def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
         """Send an approver a request's status, including which nodes have confirmed receiving their decision."""

@@ -12,7 +12,9 @@ from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
+from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.signing_replies import SigningReplies
+from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
@@ -22,7 +24,6 @@ from cluster.protocol.messages.kinds import (
     HeldFinal,
     HeldParts,
     Kind,
-    NonceRequest,
     Order,
     OrderEntry,
     PartialSignatures,
@@ -39,19 +40,25 @@ MAX_HELD_SESSIONS = 4
 """The maximum number of sessions per request that one node may restore to the coordinator."""
 
 SESSION_LIFE_MS = 8_000
-"""How long the signers of a session have to reply before the silent ones are skipped."""
+"""How long the signers of a session have to reply, once their order can have arrived, before they are skipped."""
 
 
 class Sessions:
     """Runs the signing sessions of the coordinator's requests."""
 
     def __init__(
-        self, jobs: Jobs, choice: QuorumSelector, asking: ProposalFanout, replies: SigningReplies
+        self,
+        jobs: Jobs,
+        choice: QuorumSelector,
+        asking: ProposalFanout,
+        replies: SigningReplies,
+        calls: NodeCalls,
     ) -> None:
         self._jobs = jobs
         self._choice = choice
         self._asking = asking
         self._replies = replies
+        self._calls = calls
 
     def advance(self, job: Job, turn: Turn) -> None:
         """Start a signing session if enough nodes have approved and sent nonces, or else ask for missing nonces."""
@@ -80,7 +87,7 @@ class Sessions:
         for node in nodes:
             if node not in ready and not job.nonces_follow(node, now):
                 job.asked_at_ms.setdefault(node, now.monotonic_ms)
-                self._replies.resend(Kind.NONCE_REQUEST, node, NonceRequest(len(job.sessions)), job, turn)
+                self._calls.ask_nonces(job, node, turn)
 
     def _order(self, job: Job, chosen: frozenset[int], turn: Turn) -> None:
         subject = job.subject
@@ -93,12 +100,13 @@ class Sessions:
                 members.append(member.identity)
         signers = (*inside, *subject.outside(chosen))
         session_id = subject.session_id(signers)
+        size = sum(len(entry.nonces.letter) for entry in entries)
         session = Session(
             session_id,
             tuple(members),
             signers,
             Order(tuple(entries), tuple(sorted(chosen - subject.route.nodes))),
-            turn.now.monotonic_ms + SESSION_LIFE_MS,
+            turn.now.monotonic_ms + SESSION_LIFE_MS + transfer_ms(size),
         )
         self.begin(job, session, turn)
 
@@ -111,13 +119,12 @@ class Sessions:
         for node in session.members:
             if node not in session.psigs:
                 self._replies.send_objections(job, node, turn)
-                self._replies.resend(
-                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
-                )
+                job.backoff(Kind.ORDER, node, session.session_id).reset()  # plain keys repeat session ids
+                self._calls.order(job, session, node, turn)
         if session.is_complete:
             self._finish(job, session, turn)
         elif job.untold:  # the client's update comes after the order
-            self._replies.send_to_client(job, job.subject.client, turn)
+            self._replies.report(job, turn)
 
     def psigs(self, job: Job, message: Message, body: PartialSignatures, turn: Turn) -> None:
         """Handle a signer's partial signatures, and finish the session once all have arrived."""

@@ -15,9 +15,11 @@ from cluster.coordinator.fitting import BEHIND, COIN_BYTES, MISPLACED_ORDER, fau
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
+from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
-from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
+from cluster.coordinator.signing_replies import SigningReplies
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, LONGEST_PAUSE_MS
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
@@ -33,7 +35,6 @@ from cluster.protocol.messages.kinds import (
     Kind,
     Nonces,
     PartialSignatures,
-    Propose,
     Request,
     Verdict,
     Withdraw,
@@ -49,17 +50,18 @@ from cluster.protocol.records.past import RecordLog
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
-MAX_RETRY_MS = 60_000
-"""The longest wait before a node that replied `Busy` is asked again."""
-
 UNJUDGED_MS = 20_000
-"""How often to poll a node whose verdict waits on its peers. It sends the verdict only once, which may get lost."""
+"""When first to poll a node whose verdict waits on its peers. It sends the verdict only once, which may get lost."""
 
 LOOK_EVERY_MS = 100
-"""The minimum interval between timeout checks, so that they do not run for every incoming message."""
+"""The minimum interval between timeout checks, so that they do not run for every incoming message.
+
+Each open request adds a millisecond, so the checks take the same share of the CPU under any backlog.
+"""
 
 
 class SigningHandler:
@@ -73,13 +75,14 @@ class SigningHandler:
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
         self._replies = SigningReplies(presence)
+        self.calls = NodeCalls(presence)
         self.choice = choice = QuorumSelector(roster, presence)
-        self._asking = ProposalFanout(presence, choice, self._replies)
+        self._asking = ProposalFanout(presence, choice, self.calls)
         self.news = self._asking.news
-        self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
+        self.sessions = Sessions(self.jobs, choice, self._asking, self._replies, self.calls)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._checked_at_ms: int | None = None
-        self._asked: dict[bytes, tuple[int, tuple[bytes, ...]]] = {}
+        self._asked: dict[bytes, tuple[int, dict[bytes, bool]]] = {}
 
     # Messages from clients.
 
@@ -112,10 +115,9 @@ class SigningHandler:
         assert isinstance(message.body, Request)
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
         asked = self._asking.first(wallet, wallet.routes[message.body.leaf], turn.now)
-        self._asked[header.request_id] = (turn.now.monotonic_ms, asked)
         self._asking.news.before_asking(asked, turn)
-        for node in asked:
-            self._replies.propose(message, node, turn)
+        was_sent = {node: self.calls.propose_unread(message, node, turn) for node in asked}
+        self._asked[header.request_id] = (turn.now.monotonic_ms, was_sent)
 
     def adopt(self, message: Message, turn: Turn) -> bool:
         """Store and propose a valid request to pay through channels. Return False if its client is over its quota."""
@@ -125,6 +127,7 @@ class SigningHandler:
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
         self.read(turn)
         if (job := self.jobs.whole.get(header.request_id)) is not None:
+            job.begun_at_ms = turn.now.monotonic_ms
             self._repeat(job, turn)
         return job is not None
 
@@ -173,10 +176,18 @@ class SigningHandler:
                 record = CosigningRecord(turn.now.wall_ms, job.subject.request_id, parts)
                 turn.store(record, job.subject.wallet.wallet_id)
             if started is not None:  # received since the last restart, so its client is waiting for a reply
-                job.begun_at_ms, asked = started
-                job.said_at_ms = {(Kind.PROPOSE, node + NO_ID): job.begun_at_ms for node in asked}
-                job.spared = frozenset(job.nodes).difference(asked)
-                job.untold = True
+                self._begin(job, *started, turn)
+
+    def _begin(self, job: Job, at_ms: int, was_sent: Mapping[bytes, bool], turn: Turn) -> None:
+        """Note which nodes got a new request before it was parsed, and queue it for those whose window was full."""
+        job.begun_at_ms = at_ms
+        job.spared = frozenset(job.nodes).difference(was_sent)
+        job.untold = True
+        for node, is_sent in was_sent.items():
+            if is_sent:
+                job.backoff(Kind.PROPOSE, node).sent(at_ms, len(job.request.letter))
+            else:
+                self.calls.propose_first(job, node, turn)
 
     def cosigned(self, message: Message, body: Cosigned, turn: Turn) -> None:
         """Handle a client's message with an external cosigner's signatures for a request that the nodes have signed."""
@@ -212,7 +223,7 @@ class SigningHandler:
         trace = self.jobs.trace(message.header.request_id)
         if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
             if isinstance(message.body, Busy):
-                wait_ms = max(REPEAT_MS, min(message.body.retry_after_ms, MAX_RETRY_MS))
+                wait_ms = max(FIRST_PAUSE_MS, min(message.body.retry_after_ms, LONGEST_PAUSE_MS))
                 self._asking.news.busy(node, trace.request_id, wait_ms, turn.now)
             self._resend_final(trace.final, message, turn)
             return
@@ -247,14 +258,13 @@ class SigningHandler:
             case Withdraw():
                 job.verdicts.pop(node, None)
                 self.sessions.lost(job, node, turn)
-                self._replies.send_to_client(job, job.subject.client, turn)
+                self._replies.report(job, turn)
             case Gone(about=about):
                 self.sessions.lost(job, node, turn, about)
             case PartialSignatures():
                 self.sessions.psigs(job, message, message.body, turn)
             case Busy(retry_after_ms=retry_after_ms):
-                wait_ms = min(retry_after_ms, MAX_RETRY_MS) - REPEAT_MS
-                job.said_at_ms[(Kind.PROPOSE, node + NO_ID)] = turn.now.monotonic_ms + wait_ms
+                self.calls.busy(job, node, retry_after_ms, turn.now.monotonic_ms)
             case _:
                 raise BadMessage(
                     "letter-kind", f"unexpected {message.header.kind.name} message at the coordinator"
@@ -281,6 +291,9 @@ class SigningHandler:
         job.ask_again_at_ms.pop(node, None)
         if verdict.decision is Decision.WAIT and verdict.policy_digest == NO_ID:
             job.ask_again_at_ms[node] = turn.now.monotonic_ms + UNJUDGED_MS
+        else:
+            job.backoff(Kind.PROPOSE, node).reset()
+            job.backoff(Kind.NONCE_REQUEST, node).reset()
         if verdict.decision is Decision.APPROVE:
             job.approved_at_ms[node] = turn.now.monotonic_ms
         else:
@@ -288,8 +301,10 @@ class SigningHandler:
         if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
             self._judge_refusals(job, turn)
             job.untold = True
-        if job.untold and verdict.decision is not Decision.APPROVE:  # approvals are reported in batches
+        if job.untold and is_owners_refusal(verdict):
             self._replies.send_to_client(job, job.subject.client, turn)
+        elif job.untold and verdict.decision is not Decision.APPROVE:  # approvals are reported in batches
+            self._replies.report(job, turn)
 
     def _judge_refusals(self, job: Job, turn: Turn) -> None:
         """Close the request if so many nodes refuse that no quorum remains, and keep the proof for the others."""
@@ -325,6 +340,7 @@ class SigningHandler:
         if body.pubnonces and body.pubnonces in used:
             return
         job.asked_at_ms.pop(node, None)
+        job.backoff(Kind.NONCE_REQUEST, node).reset()
         job.nonces[node] = (body, message.signed)
         if node in job.arrivals:
             job.arrivals.remove(node)
@@ -340,12 +356,14 @@ class SigningHandler:
         late = self._asking.news.tick(turn)
         jobs = self.jobs.open()
         now_ms = turn.now.monotonic_ms
-        if self._checked_at_ms is None or now_ms - self._checked_at_ms >= LOOK_EVERY_MS:
+        look_ms = min(LOOK_EVERY_MS + len(jobs), FIRST_PAUSE_MS)
+        if self._checked_at_ms is None or now_ms - self._checked_at_ms >= look_ms:
             self._checked_at_ms = now_ms
             self._check_jobs(jobs, turn)
+        late += self.calls.tick(turn)
         soon = any(job.untold for job in jobs)
-        dues = [self._checked_at_ms + (LOOK_EVERY_MS if soon else REPEAT_MS)]
-        next_look_ms = self._checked_at_ms + LOOK_EVERY_MS  # an earlier wake-up would make the loop spin
+        dues = [self._checked_at_ms + (look_ms if soon else FIRST_PAUSE_MS)]
+        next_look_ms = self._checked_at_ms + look_ms  # an earlier wake-up would make the loop spin
         dues += [max(next_look_ms, self._asking.due_ms(job)) for job in jobs if job.spared]
         return min(dues + late) if jobs else min(late, default=None)
 
@@ -359,12 +377,12 @@ class SigningHandler:
                 silent = set(session.members) - set(session.psigs)
                 job.stalled.update(silent)
                 self.sessions.pass_over(job, session, silent, turn)
-                self._replies.send_to_client(job, job.subject.client, turn)
+                self._replies.report(job, turn)
             self._asking.go_on(job, turn)
             self._repeat(job, turn)
             self.sessions.advance(job, turn)
             if job.untold:
-                self._replies.send_to_client(job, job.subject.client, turn)
+                self._replies.report(job, turn)
 
     def _repeat(self, job: Job, turn: Turn) -> None:
         session = job.current
@@ -372,11 +390,9 @@ class SigningHandler:
             wanted = job.wants_verdict(node, turn.now) and not job.is_sending
             # an offline node is asked when it reconnects
             if wanted and self._presence.online(node, turn.now.monotonic_ms):
-                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self.calls.propose(job, node, turn)
             if session is not None and node in session.members and node not in session.psigs:
-                self._replies.resend(
-                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
-                )
+                self.calls.order(job, session, node, turn)
 
     def end(self, job: Job, code: str, turn: Turn) -> None:
         """Close a request without a signature, and tell its client."""
@@ -394,11 +410,26 @@ class SigningHandler:
         self._checked_at_ms = None
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """Propose the open requests again to a node that restarted or reconnected, and discard its old nonces."""
-        for job in self.jobs.open():
-            if node in job.nodes and node not in job.spared and not job.is_sending:
-                # Ask until it replies: after a restart it does not know its earlier verdict, so it would not
-                # withdraw it.
+        """Discard the nonces of a node that has restarted, and propose the open requests to it again."""
+        self.calls.restarted(node)
+        for job in self._asked_of(node):
+            job.backoff(Kind.PROPOSE, node).sent_ms = None
+            self.sessions.lost(job, node, turn)
+        self.reconnected(node, turn, was_offline=True)
+
+    def reconnected(self, node: bytes, turn: Turn, *, was_offline: bool) -> None:
+        """End the pauses of a node that is heard again. If it `was_offline`, ask for all its verdicts again.
+
+        It may have changed them meanwhile. After a restart it does not know them, so it would not withdraw them.
+        """
+        for job in self._asked_of(node):
+            job.backoff(Kind.PROPOSE, node).reset()
+            job.backoff(Kind.NONCE_REQUEST, node).reset()
+            if was_offline:
                 job.ask_again_at_ms[node] = turn.now.monotonic_ms
-                self.sessions.lost(job, node, turn)
-                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+            if job.wants_verdict(node, turn.now):
+                self.calls.propose(job, node, turn)
+
+    def _asked_of(self, node: bytes) -> list[Job]:
+        jobs = self.jobs.open()
+        return [job for job in jobs if node in job.nodes and node not in job.spared and not job.is_sending]

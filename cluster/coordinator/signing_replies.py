@@ -1,4 +1,4 @@
-"""The coordinator's outgoing signing messages: status reports to clients, and proposals and retries to nodes."""
+"""The coordinator's signing messages that need no answer: status reports to clients, and objections to signers."""
 
 from __future__ import annotations
 
@@ -6,28 +6,24 @@ from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
+from cluster.protocol.machine.pacing import RateLimit
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import (
-    NO_ID,
     Final,
     Header,
     Kind,
     NodeStatus,
-    NonceRequest,
-    Order,
     PartlySigned,
-    Propose,
+    PersonRelay,
     Status,
 )
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.tails import STATUS_AIR_GAP
-from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 from cluster.protocol.wallets.charter import Charter
 
-REPEAT_MS = 2_000
-"""How long to wait for a reply before resending a message."""
+REPORTS_AT_ONCE, REPORT_EVERY_MS = 32, 100
+"""The rate at which a client is sent unasked reports on older requests that stay open."""
 
 
 class SigningReplies:
@@ -35,6 +31,15 @@ class SigningReplies:
 
     def __init__(self, presence: Presence) -> None:
         self._presence = presence
+        self._rates: dict[bytes, RateLimit] = {}
+
+    def report(self, job: Job, turn: Turn) -> None:
+        """Send the client the news of its request, or leave it `untold` while a backlog has much other news."""
+        rate = self._rates.setdefault(job.client, RateLimit(REPORTS_AT_ONCE, REPORT_EVERY_MS))
+        is_awaited = job.state != State.OPEN or job.is_urgent or job.is_new(turn.now)
+        job.untold = True
+        if is_awaited or rate.take(turn.now.monotonic_ms):
+            self.send_to_client(job, job.client, turn)
 
     def send_to_client(self, job: Job, client: bytes, turn: Turn) -> None:
         """Send the client its request's status: the final transaction, the partial signatures, or the latest
@@ -74,17 +79,14 @@ class SigningReplies:
             kind, body = Kind.STATUS, Status(trace.state, trace.codes, nodes)
         turn.send_about(trace, kind, trace.client, body)
 
-    @staticmethod
-    def propose(message: Message, node: bytes, turn: Turn) -> None:
-        """Propose a client's request to a node for the first time."""
-        header = message.header
-        turn.send_about(header, Kind.PROPOSE, node, Propose(message.signed), life_ms=NONCE_LIFE_MS)
-
     def send_objections(self, job: Job, node: bytes, turn: Turn) -> None:
         """Show a signer the objections to a request ahead of its order, since it may have been offline for them."""
         objections = job.objections(turn.now)
         if objections is not None and self._presence.has_greeted(node):
             turn.send_about(job, Kind.ACTIVITY, node, objections)
+        for rejection in job.rejections:
+            if node not in rejection.receipts:
+                turn.send_about(job, Kind.PERSON_RELAY, node, PersonRelay(rejection.letter.signed))
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Send a client the rejection of its request, with `code` as the reason."""
@@ -102,20 +104,3 @@ class SigningReplies:
         if self._presence.mismatched(node):
             return "version-mismatch"
         return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"
-
-    def resend(
-        self,
-        kind: Kind,
-        node: bytes,
-        body: Propose | NonceRequest | Order,
-        job: Job,
-        turn: Turn,
-        *,
-        session_id: bytes = NO_ID,
-    ) -> None:
-        """Send `node` a message about a request, unless the same kind went to it for this session within REPEAT_MS."""
-        last = job.said_at_ms.get((kind, node + session_id))
-        if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
-            return
-        job.said_at_ms[(kind, node + session_id)] = turn.now.monotonic_ms
-        turn.send_about(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)

@@ -23,7 +23,9 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
+from cluster.devices.following import Following, needs_resend
 from cluster.devices.inquiries import InquiringDevice
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity
@@ -95,6 +97,7 @@ class Client(InquiringDevice):
         self.drills: dict[bytes, DrillView] = {}
         self.trials: dict[bytes, DryRunVerdicts] = {}
         self.cluster = ClusterView()
+        self._following = Following(self.signing)
         self._follow_shares()
 
     def start(self, now: Now, entropy: bytes) -> Step:
@@ -141,6 +144,7 @@ class Client(InquiringDevice):
         message = SignedMessage(outgoing.letter, outgoing.signature)
         turn.store(RequestRecord(now.wall_ms, message), subject.wallet.wallet_id)
         self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, now.wall_ms + life_ms))
+        self.signing[subject.request_id].backoff.sent(now.monotonic_ms, len(message.letter))
         return subject.request_id, self._said(turn)
 
     def propose(
@@ -287,9 +291,18 @@ class Client(InquiringDevice):
         for view in self.signing.values():
             if view.open:
                 view.reset_claims()
+                view.backoff = Backoff()
         for plan in self.keygen.values():
             if plan.wallet is None and plan.state not in ENDED:
                 plan.state = StatusState.UNSENT
+
+    def _reconnected(self) -> None:
+        super()._reconnected()
+        self._following.reset()
+
+    def _resend(self, turn: Turn) -> list[Outgoing]:
+        requests = (view.request for view in self._following.to_resend(self.coordinator, turn.now))
+        return [Outgoing(self.coordinator, request.letter, request.signature) for request in requests]
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Poll the coordinator about open requests. Return the messages that it has not confirmed, for resending."""
@@ -297,11 +310,11 @@ class Client(InquiringDevice):
         self._repeat_inquiries(turn)
         unheard: list[SignedMessage] = []
         asked = []
-        for request_id, view in self.signing.items():
-            if _needs_resend(view, wall_ms):
+        for view in self._following.begin_round(self.coordinator, turn.now):
+            if needs_resend(view, wall_ms):
                 unheard.append(view.request)
-            elif view.final is None and view.state not in ENDED:
-                asked.append((view.subject.wallet.wallet_id, request_id))
+            else:
+                asked.append((view.subject.wallet.wallet_id, view.subject.request_id))
         for subject, plan in self.keygen.items():
             if _needs_resend(plan, wall_ms):
                 unheard.append(plan.request)
@@ -342,7 +355,11 @@ class Client(InquiringDevice):
                 self._receive_from_other(request_id, said)
             case Status() | PartlySigned() | Final() as said if view is not None:
                 if view.read_again():  # otherwise the two PSBT libraries disagree, and no outcome is accepted
+                    before = view.state
                     self._receive(view, said, turn)
+                    self._following.answered(
+                        view, sender, turn.now.monotonic_ms, is_news=view.state != before
+                    )
             case Status() as status if request_id in self.keygen:
                 self.keygen[request_id].receive(status)
             case Status(state=StatusState.REJECTED) | DrillFinal() as said if drill is not None:
@@ -360,9 +377,14 @@ class Client(InquiringDevice):
             case BundleReply() as told:
                 self.courier.receive(message, told)
             case Busy():
-                self.trouble = "the coordinator is busy; retrying the request"
+                self._receive_busy(view)
             case _:
                 raise BadMessage("letter-kind", f"unexpected {message.header.kind.name} message at a client")
+
+    def _receive_busy(self, view: SigningView | None) -> None:
+        self.trouble = "the coordinator is busy; retrying the request"
+        if view is not None:
+            view.is_put_off = True
 
     def _has_asked(self, request_id: bytes) -> bool:
         """Return True if a reply with this request id is meant for this process."""
@@ -428,8 +450,18 @@ class Client(InquiringDevice):
         given_up = view.final is None and (view.state in ENDED or view.hopeless)
         if not given_up:
             view.given_up_by.clear()  # every coordinator must report the failure again
-        elif not view.is_over(now.wall_ms) and not self._asked_all(view):
+        elif not view.is_over(now.wall_ms) and not self._has_failed_everywhere(view):
             view.reset_claims()
+
+    def _has_failed_everywhere(self, view: SigningView) -> bool:
+        """Like `_asked_all`. Under a backlog, a failover may pass a coordinator before this request had its turn."""
+        if not view.given_up_by:
+            view.asked_at.clear()
+        view.asked_at.add(self.coordinator)
+        if self._asked_all(view) and view.asked_at.issuperset(self._turning.all):
+            return True
+        self._turning.doubt(self.coordinator)
+        return False
 
     def _drill_ends(self, drill: DrillView, sender: bytes) -> bool:
         """Return True if a drill (test signature) is over: all nodes signed, or no other coordinator is left to ask."""
@@ -451,6 +483,6 @@ class Client(InquiringDevice):
         self.cluster.heard = True
 
 
-def _needs_resend(view: SigningView | KeygenView, wall_ms: int) -> bool:
-    """Return True if the request must be resent. Once it has expired, only its status can be queried."""
+def _needs_resend(view: KeygenView, wall_ms: int) -> bool:
+    """Return True if a wallet proposal must be resent. Once it has expired, only its status can be queried."""
     return view.state == StatusState.UNSENT and header_of(view.request.letter).expires_at_ms >= wall_ms

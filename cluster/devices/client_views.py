@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import ClientRequest
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.drills import DrillFinal, DrillNonces, DrillRequest
@@ -74,7 +75,9 @@ class SigningView:
 
     `given_up_by` maps each coordinator that reported a failure to the number of failovers made by then. `fault`
     is set if two independent PSBT parsers disagree about the request. No reply is accepted after that.
-    `votes.replies()` has the approvers' replies.
+    `votes.replies()` has the approvers' replies. `open_at` has the coordinators that have reported the request as
+    open, and `asked_at` those asked since one reported a failure. `backoff` is the pause before it is sent again.
+    `is_put_off` is True if the latest reply was `Busy`.
     """
 
     asked: ClientRequest
@@ -86,6 +89,10 @@ class SigningView:
     given_up_by: dict[bytes, int] = field(default_factory=dict)
     fault: BadRequest | None = None
     votes: Votes = field(default_factory=Votes)
+    open_at: set[bytes] = field(default_factory=set)
+    asked_at: set[bytes] = field(default_factory=set)
+    backoff: Backoff = field(default_factory=Backoff)
+    is_put_off: bool = False
     _is_read_twice: bool = False
 
     @property
@@ -120,6 +127,7 @@ class SigningView:
         if self.final is not None:
             return
         self.state, self.codes = status.state, status.codes
+        self.is_put_off = False
         self.votes.air_gap = STATUS_AIR_GAP.get(status)
         receive_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
 

@@ -38,6 +38,9 @@ from cluster.protocol.wallets.scheme_table import SCHEMES
 REPEAT_MS = 2_000
 """How long to wait for a reply before retrying."""
 
+AWAY_MS = 3 * REPEAT_MS
+"""A coordinator that is heard again after a silence of this length counts as reconnected."""
+
 
 class Enrolled(TypedDict):
     """The constructor arguments of a client or approver: its identity and its cluster's roster.
@@ -71,6 +74,8 @@ class Device(ABC):
         )
         self._verifier = MessageVerifier.of(self.roster.cluster_id, self._message_signer.public)
         self._said_at_ms: int | None = None
+        self._postponed_at_ms: int | None = None
+        self._heard_at_ms: dict[bytes, int] = {}
         self._greetings = Greetings()
         me = self._message_signer.public
         self.payees = PayeeExchange(me, self._greetings)
@@ -121,6 +126,9 @@ class Device(ABC):
             has_restarted = self._greetings.heard(opened.header)
             if has_restarted:  # it no longer knows this device's revision
                 self._greet(turn, sender)
+            if has_restarted or now.monotonic_ms - self._heard_at_ms.get(sender, -AWAY_MS) >= AWAY_MS:
+                self._reconnected()
+            self._heard_at_ms[sender] = now.monotonic_ms
             self.members.heard(opened.header, now.monotonic_ms)
             self.members.refuse_too_old(sender, turn)
             if opened.header.kind is Kind.MEMBERS:
@@ -175,6 +183,14 @@ class Device(ABC):
     def _turned(self) -> None:
         """Prepare to resend whatever the new coordinator has not received. Called after a failover."""
 
+    @abstractmethod
+    def _reconnected(self) -> None:
+        """End the pauses before repeats, because a coordinator has returned or another one is used."""
+
+    def _resend(self, turn: Turn) -> Iterable[Outgoing]:
+        """Return the signed messages for which answers have made room. Called after every event."""
+        return ()
+
     def _stalls(self) -> bool:
         """Return True if work is pending that another coordinator might complete."""
         return False
@@ -200,10 +216,15 @@ class Device(ABC):
         self._greet(turn)
         self._said_at_ms = None
         self._turned()
+        self._reconnected()
 
     def _said(self, turn: Turn) -> Step:
         """Finish handling an event: restart the retry timer, and return the records to store and messages to send."""
-        self._said_at_ms = turn.now.monotonic_ms
+        now_ms = turn.now.monotonic_ms
+        if self._postponed_at_ms is None:
+            self._postponed_at_ms = now_ms
+        if now_ms - self._postponed_at_ms <= REPEAT_MS:  # or a stream of new requests would stop all repeats
+            self._said_at_ms = now_ms
         return turn.step(turn.now.monotonic_ms + REPEAT_MS)
 
     def _end(self, turn: Turn) -> Step:
@@ -215,11 +236,12 @@ class Device(ABC):
         again: tuple[Outgoing, ...] = ()
         if self._said_at_ms is None or now_ms - self._said_at_ms >= REPEAT_MS:
             self._said_at_ms = now_ms
+            self._postponed_at_ms = None
             again = tuple(self._repeat(turn))
             if self.coordinator in self._greetings.awaited:  # it sends no links until it is greeted
                 self._greet(turn)
-        step = turn.step(now_ms + REPEAT_MS)
-        return replace(step, send=(*step.send, *again))
+        step = turn.step(self._said_at_ms + REPEAT_MS)
+        return replace(step, send=(*step.send, *again, *self._resend(turn)))
 
     @staticmethod
     def _query(

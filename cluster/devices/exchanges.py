@@ -5,10 +5,13 @@ Each is sent to a coordinator once that has greeted, and never to one whose rele
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from cluster.devices.activity import ActivitySearch
 from cluster.devices.closing import Closing
 from cluster.devices.greetings import Greetings
 from cluster.devices.host_call import HostCall
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, FIRST_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 
@@ -17,6 +20,9 @@ CLOSING_LIFE_MS = 24 * 3_600_000
 
 SEARCH_LIFE_MS = 10_000
 """How long a process retries an activity query."""
+
+PER_ROUND = 16
+"""The most closings, and the most other exchanges, that are repeated at once."""
 
 Exchange = Closing | ActivitySearch | HostCall
 
@@ -27,32 +33,54 @@ class Exchanges:
     def __init__(self, greetings: Greetings) -> None:
         self._greetings = greetings
         self._until_ms: dict[Exchange, int] = {}
+        self._backoffs: dict[Exchange, Backoff] = {}
 
     def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
         life_ms = SEARCH_LIFE_MS if isinstance(exchange, ActivitySearch) else CLOSING_LIFE_MS
         self._until_ms[exchange] = turn.now.monotonic_ms + life_ms
-        return self._send(turn, again=False)
+        longest_ms = FIRST_PAUSE_MS if isinstance(exchange, Closing) else ATTENDED_PAUSE_MS
+        self._backoffs[exchange] = Backoff(longest_ms=longest_ms)
+        self._backoffs[exchange].sent(turn.now.monotonic_ms, _size(exchange))
+        return self._send(turn)
 
     def repeat(self, turn: Turn) -> list[bytes]:
         """Resend the unanswered messages. Return the coordinators that must be greeted first."""
-        return self._send(turn, again=True)
+        now_ms = turn.now.monotonic_ms
+        self._backoffs = backoffs = {item: self._backoffs[item] for item in self._until_ms}
+        due = [item for item in backoffs if item.awaited and backoffs[item].is_due(now_ms)]
+        due.sort(key=lambda item: backoffs[item].due_ms)
+        closings = [item for item in due if isinstance(item, Closing)]
+        others = [item for item in due if not isinstance(item, Closing)]
+        chosen: list[Exchange] = [*closings[:PER_ROUND], *others[:PER_ROUND]]
+        for exchange in chosen:
+            backoffs[exchange].sent(now_ms, _size(exchange))
+        return self._send(turn, again=chosen)
+
+    def reset(self) -> None:
+        """End the pauses after a reconnection."""
+        for backoff in self._backoffs.values():
+            backoff.reset()
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Pass a coordinator's greeting or reply to every exchange, and send what can be sent next."""
         for exchange in self._until_ms:
             exchange.receive(message)
-        self._send(turn, again=False)
+        self._send(turn)
 
-    def _send(self, turn: Turn, *, again: bool) -> list[bytes]:
+    def _send(self, turn: Turn, *, again: Container[Exchange] = ()) -> list[bytes]:
         now_ms, silent = turn.now.monotonic_ms, dict[bytes, None]()
         self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
                 if self._greetings.has_greeted(coordinator):
-                    exchange.send(coordinator, turn, again=again)
+                    exchange.send(coordinator, turn, again=exchange in again)
                 elif self._greetings.is_too_old(coordinator):
                     exchange.skip(coordinator)
                 else:
                     silent[coordinator] = None
         return list(silent)
+
+
+def _size(exchange: Exchange) -> int:
+    return len(exchange.payload) if isinstance(exchange, HostCall) else 0

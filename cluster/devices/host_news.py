@@ -6,6 +6,7 @@ from collections import deque
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import SigningView
+from cluster.devices.polling import Polling
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.channels import ChannelPayload
@@ -15,9 +16,6 @@ from cluster.protocol.roster.roster import Roster
 
 _MOST_KEPT = 256
 """The most unread messages. What a flood pushes out is asked for again."""
-
-_QUERIES_AT_ONCE = 16
-"""Keeps the queries within the coordinator's rate limit."""
 
 
 @dataclass(slots=True)
@@ -33,11 +31,11 @@ class HostNews:
     undecided: dict[bytes, SigningView] = field(default_factory=dict)
     has_verdicts: bool = False
     """True if a view in `undecided` has been updated since the reader cleared this."""
+    polling: Polling = field(default_factory=Polling)
 
     def ask(self, turn: Turn) -> None:
-        """Ask for the verdicts on the requests that were asked about longest ago."""
-        for request_id in list(self.undecided)[:_QUERIES_AT_ONCE]:
-            self.undecided[request_id] = self.undecided.pop(request_id)
+        """Ask for the verdicts on the requests whose turn it is."""
+        for request_id in self.polling.choose(list(self.undecided), turn.now.monotonic_ms):
             turn.send_about(
                 Topic(self.wallet_id, request_id), Kind.STATUS_QUERY, self.host, StatusQuery("state")
             )

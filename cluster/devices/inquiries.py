@@ -13,6 +13,7 @@ from cluster.devices.service_call import ServiceCall
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
 from cluster.protocol.machine.courier import Courier
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.offline import BundleAsk
@@ -30,6 +31,7 @@ class InquiringDevice(Device):
         self.host_news: HostNews | None = None
         self._swaps: SwapSearch | None = None
         self._call: ServiceCall | None = None
+        self._backoff = Backoff(longest_ms=ATTENDED_PAUSE_MS)
         self._exchanges = Exchanges(self._greetings)
 
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
@@ -44,6 +46,7 @@ class InquiringDevice(Device):
         turn = self._turn(now, entropy)
         self._swaps = SwapSearch(wallet, turn.random())
         self._swaps.ask(self._turning.all, turn)
+        self._backoff.reset()
         return self._swaps, self._said(turn)
 
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
@@ -51,6 +54,7 @@ class InquiringDevice(Device):
         turn = self._turn(now, entropy)
         self._call = ServiceCall(turn.random(), request, self._turning.all)
         self._call.ask(turn)
+        self._backoff.reset()
         return self._call, self._said(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
@@ -89,13 +93,21 @@ class InquiringDevice(Device):
         for coordinator in self._exchanges.begin(exchange, turn):
             self._greet(turn, coordinator)
 
+    def _reconnected(self) -> None:
+        self._backoff.reset()
+        self._exchanges.reset()
+        if self.host_news is not None:
+            self.host_news.polling.reset()
+
     def _repeat_inquiries(self, turn: Turn) -> None:
-        if self.search is not None:
+        if self.search is not None:  # its pause cannot grow, since the nodes' lists are fresh for only 5 s
             self.search.ask(turn)
-        if self._swaps is not None:
-            self._swaps.ask(self._turning.all, turn)
-        if self._call is not None:
-            self._call.ask(turn)
+        if self._backoff.is_due(turn.now.monotonic_ms):
+            self._backoff.sent(turn.now.monotonic_ms, len(self._call.request) if self._call else 0)
+            if self._swaps is not None:
+                self._swaps.ask(self._turning.all, turn)
+            if self._call is not None:
+                self._call.ask(turn)
         if self.host_news is not None:
             self.host_news.ask(turn)
         for coordinator in self._exchanges.repeat(turn):

@@ -11,13 +11,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Unpack
 
+from msgspec.structs import replace
+
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client_views import ENDED, NodeView, check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
+from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import Offer, accept
@@ -79,7 +83,10 @@ class Person(Device):
         self.book, self.payees.book = book, book.payees
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
-        self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
+        self._fetches: dict[tuple[str, bytes, bytes], Backoff] = {}
+        self._urgent = Polling(longest_ms=REPEAT_MS)
+        self._undelivered = Polling()
+        self._delivered = Polling()
         self.listed: tuple[OpenRequest, ...] | None = None
         self.has_listed = False
         self._listed_wallets: tuple[bytes, ...] = ()
@@ -100,7 +107,7 @@ class Person(Device):
         self.wanted = None if wanted is None else set(wanted)
         self.listed = None
         self.unread.clear()
-        self._asked_ms.clear()
+        self._fetches.clear()
         turn = self._turn(now, entropy)
         self._fetch(turn)
         return self._end(turn)
@@ -132,8 +139,12 @@ class Person(Device):
             # rejected payment is recognised if it is signed all the same.
             turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
         turn.store(ApproverReplyRecord(now.wall_ms, signed, 0), wallet_id)
-        self._said_at_ms = None
-        return self._end(turn)
+        self._undelivered.hurry(request_id)
+        step = self._said(turn)
+        replies = (
+            Outgoing(coordinator, signed.letter, signed.signature) for coordinator in self._turning.all
+        )
+        return replace(step, send=(*step.send, *replies))
 
     def refresh_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Refresh the list of announced policy changes and fetch those with ids in `wanted`, or all if it is None."""
@@ -264,7 +275,28 @@ class Person(Device):
         self.book.apply(entry, wallet_id)
 
     def _turned(self) -> None:
-        self._asked_ms.clear()
+        self._fetches.clear()
+
+    def _reconnected(self) -> None:
+        self._undelivered.reset()
+        self._delivered.reset()
+        self.changes.reconnected()
+        for backoff in self._fetches.values():
+            backoff.reset()
+
+    def _to_poll(self, now_ms: int) -> list[bytes]:
+        """Choose among the answered requests. Rejections and rescues keep their pace until they are delivered."""
+        replies = {key: view.body for key, view in self.views.items() if view.body and not view.over}
+        groups: dict[Polling, list[bytes]] = {self._urgent: [], self._undelivered: [], self._delivered: []}
+        for request_id in sorted(replies, key=lambda key: replies[key].said_at_ms):
+            view = self.views[request_id]
+            if view.is_delivered:
+                groups[self._delivered].append(request_id)
+            elif view.subject.claims_rescue or not replies[request_id].yes:
+                groups[self._urgent].append(request_id)
+            else:
+                groups[self._undelivered].append(request_id)
+        return [key for polling, keys in groups.items() for key in polling.choose(keys, now_ms)]
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Retry pending queries. Return the approvals and rejections that no node has confirmed, for resending."""
@@ -272,13 +304,12 @@ class Person(Device):
         self.changes.ask(turn)
         self.freezes.ask(turn)
         again = []
-        for request_id, view in self.views.items():
-            if view.said is None or view.over:
-                continue
+        for request_id in self._to_poll(turn.now.monotonic_ms):
+            view = self.views[request_id]
             for coordinator in self._turning.all:
                 wallet_id = view.subject.wallet.wallet_id
                 self._query("state", turn, coordinator, wallet_id=wallet_id, request_id=request_id)
-                if not view.acknowledged_nodes():
+                if view.said is not None and not view.acknowledged_nodes():
                     again.append(Outgoing(coordinator, view.said.letter, view.said.signature))
         return again
 
@@ -291,9 +322,11 @@ class Person(Device):
         if self.listed is None:
             wanted = [("open", NO_ID, NO_ID)]
         for want, wallet_id, request_id in wanted[:MAX_FETCHED]:
-            asked_ms = self._asked_ms.get((want, wallet_id, request_id))
-            if asked_ms is None or turn.now.monotonic_ms - asked_ms >= REPEAT_MS:
-                self._asked_ms[want, wallet_id, request_id] = turn.now.monotonic_ms
+            backoff = self._fetches.setdefault(
+                (want, wallet_id, request_id), Backoff(longest_ms=ATTENDED_PAUSE_MS)
+            )
+            if backoff.is_due(turn.now.monotonic_ms):
+                backoff.sent(turn.now.monotonic_ms)
                 self._query(want, turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
 
     def _missing_wallets(self) -> list[bytes]:

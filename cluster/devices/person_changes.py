@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.devices.device import REPEAT_MS
 from cluster.devices.failover import Failover
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
@@ -28,12 +28,12 @@ from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnswered
 from cluster.protocol.requests.approvals import PERSON_LIFE_MS, check_cluster, open_relayed
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.policy_changes import (
     Reading,
     ReadTexts,
     Terms,
     describe_change,
-    may_send,
     read_change,
     terms_of,
 )
@@ -95,9 +95,9 @@ class PolicyChangeViews:
         self._turning = turning
         self._read = read
         self._asked = False
-        self._asked_ms: dict[bytes, int] = {}
+        self._fetches: dict[bytes, Backoff] = {}
         self._answers = answers
-        self._sent_ms: dict[bytes, int] = {}
+        self._replies: dict[bytes, Backoff] = {}
         self.listed: tuple[OpenChange, ...] | None = None
         self.has_listed = False
         self._listed_by: dict[bytes, set[bytes]] = {}
@@ -116,8 +116,8 @@ class PolicyChangeViews:
         self.wanted = None if wanted is None else set(wanted)
         self.views.clear()
         self.unread.clear()
-        self._asked_ms.clear()
-        self._sent_ms.clear()
+        self._fetches.clear()
+        self._replies.clear()
         self.ask(turn)
 
     def poll(self, turn: Turn) -> None:
@@ -132,7 +132,7 @@ class PolicyChangeViews:
                 if view.answered is not None and not view.heard:
                     self._send(view, turn)
                 self._query(change_id, self._turning.current, turn)
-        self._sent_ms.clear()
+        self._replies.clear()
 
     def rights(self, view: ChangeView) -> list[str]:
         """Return the replies that this approver may still give: any of `consent` and `cancel`."""
@@ -172,7 +172,10 @@ class PolicyChangeViews:
 
     def _send(self, view: ChangeView, turn: Turn) -> None:
         assert view.answered is not None
-        self._sent_ms[view.terms.id] = turn.now.monotonic_ms
+        backoff = self._replies.setdefault(view.terms.id, Backoff(longest_ms=ATTENDED_PAUSE_MS))
+        if not view.answered:  # a cancellation keeps its pace
+            backoff.reset()
+        backoff.sent(turn.now.monotonic_ms)
         for coordinator in self._turning.all:
             turn.send(
                 Kind.POLICY_CONSENT,
@@ -190,19 +193,24 @@ class PolicyChangeViews:
         """True once the coordinator has listed the policy changes and each wanted one was fetched or found invalid."""
         return self.listed is not None and not self._missing()
 
+    def reconnected(self) -> None:
+        """End the pauses before queries and replies are repeated."""
+        for backoff in (*self._fetches.values(), *self._replies.values()):
+            backoff.reset()
+
     def ask(self, turn: Turn) -> None:
-        """Fetch missing policy changes and resend the approver's unconfirmed replies, each at most every REPEAT_MS."""
+        """Fetch missing policy changes and resend the approver's unconfirmed replies, each after its pause."""
         now_ms = turn.now.monotonic_ms
         missing = [entry.change_id for entry in self._missing()]
         wanted = [] if not self._asked else [b""] if self.listed is None else missing
         for change_id in wanted[:MAX_FETCHED]:
-            asked_ms = self._asked_ms.get(change_id)
-            if asked_ms is None or now_ms - asked_ms >= REPEAT_MS:
-                self._asked_ms[change_id] = now_ms
+            backoff = self._fetches.setdefault(change_id, Backoff(longest_ms=ATTENDED_PAUSE_MS))
+            if backoff.is_due(now_ms):
+                backoff.sent(now_ms)
                 self._query(change_id, self._turning.current, turn)
-        for change_id, said_ms in self._sent_ms.items():
+        for change_id, backoff in self._replies.items():
             view = self.views[change_id]
-            if not view.heard and now_ms - said_ms >= REPEAT_MS:
+            if not view.heard and backoff.is_due(now_ms):
                 self._send(view, turn)
                 for coordinator in self._turning.all:
                     self._query(change_id, coordinator, turn)

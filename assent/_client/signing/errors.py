@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from assent._client.signing.forbidden import forbidden_error, forbidden_outputs
-from assent._client.signing.remedies import REMEDIES, remedy_for
+from assent._client.signing.remedies import REMEDIES, busy_advice, remedy_for
 from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
@@ -62,6 +62,8 @@ def outcome_error(
         ("", verdicts.wrong_clocks()),
     )
     causes = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
+    if view.is_put_off:
+        causes = busy_advice(is_rescue=view.subject.claims_rescue)
     return NoQuorum("; ".join([f"no quorum for request {short_request_id(view)}: {causes}", *advice]))
 
 

@@ -7,9 +7,10 @@ from collections.abc import Collection, Sequence
 from assent._client.signing.phones import by_device
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.offers import NONCES_USED
+from cluster.protocol.requests.request_store import Quota
 from policy.judging.tags import CHAIN_BEHIND, CHAIN_FRESH, CHAIN_QUORUM, CHAIN_SLOW
 
-__all__ = ["CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice", "remedy_for"]
+__all__ = ["busy_advice", "CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice", "remedy_for"]
 
 _GAP_COMMANDS = {
     "foreign-input": "assent address --used N",
@@ -56,3 +57,15 @@ def gap_limit_advice(code: str) -> str:
     if code not in _GAP_COMMANDS:
         return ""
     return f"; if the wallet has used that many addresses, run `{_GAP_COMMANDS[code]}`"
+
+
+def busy_advice(*, is_rescue: bool) -> str:
+    """Return why a coordinator may put a request off, and what to do."""
+    quota = Quota()
+    reason = (
+        f"the coordinator takes no request from this client now, as after {quota.failed} failed requests in an hour "
+        f"or with {quota.open:,} open ones"
+    )
+    if is_rescue:
+        return f"{reason}; run `assent rescue --node --listen` on a node instead (`assent pages rescue-everything`)"
+    return f"{reason}; wait up to an hour, or have open ones approved"

@@ -33,7 +33,7 @@ from assent._client.signing.events import (
     with_codes,
 )
 from assent._client.signing.phones import by_device
-from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES, remedy_for
+from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES, busy_advice, remedy_for
 from assent._client.signing.verdict_words import clock_problem, owners_advice, status_of, waits_for
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
@@ -128,6 +128,8 @@ class Verdicts:
         self._still = None if deferred else self.still_needed(view)
         request_id, changed = view.subject.request_id, self._update(view, deferred)
         events = [self._node_event(name, node, request_id) for name, node in changed]
+        if view.is_put_off and not defer_waits:
+            events += self._unreported([RemedyKnown(busy_advice(is_rescue=view.subject.claims_rescue))])
         if deferred:
             return events
         codes = {

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
@@ -30,7 +31,10 @@ from cluster.protocol.messages.members import Held, Members, WalletProof
 from cluster.protocol.records.members import LinkRecord
 
 RETRY_MS = 4_000
-"""How long to wait before repeating a message although nothing has changed on either side."""
+"""How long to wait before repeating a message although nothing has changed on either side.
+
+It counts from when the message can have arrived. It does not grow, since these messages carry suspensions and refusals.
+"""
 
 SILENT_AFTER_MS = 15_000
 """Nothing is sent to a peer that has been silent for this long, unless it speaks only when asked."""
@@ -44,7 +48,7 @@ class _Peer:
     wants_reply: bool = False
     sent: tuple[int, frozenset[Held] | None] | None = None
     """The board's version and the peer's inventory when the last message was sent."""
-    sent_at_ms: int = 0
+    due_ms: int = 0
     sent_older: tuple[bytes, ...] = ()
 
 
@@ -140,13 +144,14 @@ class MemberSync:
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
-            is_fresh = state != peer.sent or now_ms - peer.sent_at_ms >= RETRY_MS
+            is_fresh = state != peer.sent or now_ms >= peer.due_ms
             if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_older:
                 offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
-                turn.send(
+                sent = turn.send(
                     Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, listed)
                 )
-                peer.wants_reply, peer.sent, peer.sent_at_ms, peer.sent_older = False, state, now_ms, listed
+                peer.wants_reply, peer.sent, peer.sent_older = False, state, listed
+                peer.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
 
     def has_greeted(self, key: bytes) -> bool:
         """Return True if a peer has been heard, and is not too old."""

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 2_000, 60_000
 
+ATTENDED_PAUSE_MS = 8_000
+"""The longest pause before a question is repeated for which a person or a command waits."""
+
 SLOWEST_BYTES_PER_S = 50_000
 """The slowest link for which the pauses allow."""
 

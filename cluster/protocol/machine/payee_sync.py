@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cluster.errors import UsageError
+from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, stored_message
 from cluster.protocol.messages.kinds import NO_ID, Kind
@@ -31,7 +32,10 @@ from cluster.protocol.requests.payee_proposals import MAX_OPEN, check_proposal, 
 from cluster.protocol.roster.roster import Roster
 
 RETRY_MS = 4_000
-"""How long to wait before repeating a message although nothing has changed on either side."""
+"""How long to wait before repeating a message although nothing has changed on either side.
+
+It counts from when the message can have arrived. It does not grow, since these messages carry cancellations.
+"""
 
 _MAX_SENT_BYTES = 300 * 1024
 
@@ -46,7 +50,7 @@ class Link:
     read: set[bytes] = field(default_factory=set)
     wants_reply: bool = False
     sent: object = None
-    sent_at_ms: int = 0
+    due_ms: int = 0
 
     def receive(self, body: Payees) -> None:
         """Note what a peer's message says. The caller reads its dossiers."""
@@ -80,10 +84,11 @@ class Link:
         if self.is_level(offered) and not self.wants_reply:
             return None
         state = ([dossier.digest for dossier in offered], self.holds, self.got, len(self.read))
-        if state != self.sent or now_ms - self.sent_at_ms >= RETRY_MS:
-            turn.send(Kind.PAYEES, peer, self.message(offered))
-            self.wants_reply, self.sent, self.sent_at_ms = False, state, now_ms
-        return self.sent_at_ms + RETRY_MS
+        if state != self.sent or now_ms >= self.due_ms:
+            sent = turn.send(Kind.PAYEES, peer, self.message(offered))
+            self.wants_reply, self.sent = False, state
+            self.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
+        return self.due_ms
 
 
 class PayeeSync:

@@ -82,6 +82,11 @@ class Subject:
         return psbt_id(self.wallet, self.route.name, self.psbt, self.tail)
 
     @property
+    def claims_rescue(self) -> bool:
+        """True if the sender calls this request a rescue. That only lets its messages pass a backlog."""
+        return self.note == "rescue"
+
+    @property
     def is_channel_payment(self) -> bool:
         """True if the request orders a payment through channels, for which there is nothing to sign."""
         return self.spend.channel_payment is not None

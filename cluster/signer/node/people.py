@@ -64,7 +64,7 @@ class People:
             self._verdicts.again_for_payees(subject, turn)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
-                self._verdicts.again(other, turn, "person-said")
+                self._verdicts.again(other, turn, "person-said", at_once=True)
 
     def _said(self, reply: Message, turn: Turn) -> Said:
         """Date a reply from when it was signed, so that a coordinator cannot extend its validity by delaying it."""

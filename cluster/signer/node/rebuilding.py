@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
@@ -63,6 +64,8 @@ class HoldingHandler:
         self._holders: dict[bytes, set[bytes]] = {}
         self._sent_at_ms: dict[tuple[bytes, bytes], int] = {}
         self._offered_at_ms: int | None = None
+        self._offered: tuple[list[bytes], list[bytes]] = [], []
+        self._offers = Backoff(OFFER_EVERY_MS)
         self._round = 0
 
     def heard(self, message: Message, turn: Turn) -> None:
@@ -75,13 +78,14 @@ class HoldingHandler:
         coordinator = header.sender
         self._last_seen_ms[coordinator] = turn.now.monotonic_ms
         if self._has_restarted(coordinator, header.boot_id, turn.now.monotonic_ms):
+            self._offers.reset()
             self._listed_wallets.pop(coordinator, None)
             for holders in self._holders.values():
                 holders.discard(coordinator)
         if isinstance(message.body, Propose):
             self._proposed(coordinator, header.request_id, message.body.request, turn)
         if header.kind is Kind.HELLO and self._listed_wallets.get(coordinator) != set(self._wallets):
-            # A coordinator proposes the requests that it still has before its Hello, so it lacks the rest.
+            # A coordinator begins to propose its requests before its Hello, so it may lack the rest.
             self._send_list(coordinator, turn)
 
     def send_used(self, command: AddressesUsed, turn: Turn) -> None:
@@ -127,7 +131,12 @@ class HoldingHandler:
             request_id: holders for request_id, holders in self._holders.items() if request_id in live
         }
         alive = self._alive(now_ms)
-        if alive and self._orphans(turn.now):
+        orphans = self._orphans(turn.now)
+        if (alive, orphans) != self._offered:
+            self._offered = alive, orphans
+            self._offers.reset()
+        if alive and orphans and self._offers.is_due(now_ms):
+            self._offers.sent(now_ms)
             self._round += 1
             self._send_list(alive[self._round % len(alive)], turn)
 

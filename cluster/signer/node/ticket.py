@@ -63,7 +63,8 @@ class Ticket:
     the log, and `facts_kept` is the blockchain data behind it. `batches` holds each coordinator's unused
     nonces, and `orders` counts the sessions signed for each. A restart loses those two fields, and
     `votes`, the other nodes' answers. `closed` is the code with which the request was closed, or "".
-    `reopened` is True if the owner took back a rejection.
+    `reopened` is True if the owner took back a rejection. `withdrawal` is the reason for which an approval no
+    longer holds, until the coordinators are sent that.
     """
 
     letter: Message
@@ -84,6 +85,7 @@ class Ticket:
     early_wait: WaitRecord | None = None
     closed: str = ""
     reopened: bool = False
+    withdrawal: str = ""
     votes: Votes = field(default_factory=Votes)
     _subject: Subject | None = None
     _psbt_id: bytes = b""

@@ -40,11 +40,15 @@ from cluster.signer.node.swaps import store_swaps
 from cluster.signer.node.ticket import State, Ticket
 from cluster.signer.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
+from cluster.signer.node.verdict_queue import ROUND_MS, VerdictQueue
 from cluster.signer.peers.heads import HeadHandler
 from policy.judging.tags import awaits_chain
 
 RENEW_BEFORE_MS = 2 * 60_000
 """An approval is renewed when less than this remains of its lifetime."""
+
+MANY_REQUESTS = 32
+"""From this number on, the requests' timers are checked once in ROUND_MS instead of after every message."""
 
 
 def refuse_payment(subject: Subject) -> None:
@@ -65,6 +69,8 @@ class Verdicts:
         self._judge = judge
         self._tickets = tickets
         self._heads = heads
+        self._queue = VerdictQueue()
+        self._unchecked_period = range(0)
         self.counts = {decision.name.lower(): 0 for decision in Decision}
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
@@ -220,7 +226,7 @@ class Verdicts:
             # a rejection covers the whole spend, an approval every request with its PSBT
         ) in self._tickets.live():
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
-                self.again(other, turn, "owner-refused")
+                self.again(other, turn, "owner-refused", at_once=True)
         if not yes:
             self.again_for_payees(subject, turn)
         return ticket.judgement
@@ -238,7 +244,18 @@ class Verdicts:
 
     def tick(self, turn: Turn) -> int | None:
         """Renew approvals, wipe expired nonces and close expired requests. Return the next deadline in wall time."""
-        self._tickets.sweep(turn.now.wall_ms)
+        now_ms = turn.now.wall_ms
+        self._tickets.sweep(now_ms)
+        if len(self._tickets.whole) >= MANY_REQUESTS and now_ms in self._unchecked_period:
+            return self._unchecked_period.stop
+        self._unchecked_period = range(now_ms, now_ms + ROUND_MS)
+        due = self._check_timers(turn)
+        self._send_queued(turn)
+        if self._queue:
+            due.append(now_ms + ROUND_MS)
+        return min(due, default=None)
+
+    def _check_timers(self, turn: Turn) -> list[int]:
         due: list[int] = []
         for ticket in self._tickets.live():
             for coordinator, batch in list(ticket.batches.items()):
@@ -253,7 +270,7 @@ class Verdicts:
                 continue  # it never expires, so it has no deadline
             due.append(ticket.expires_at_ms + 1)
             due += self._renew(ticket, turn)
-        return min(due, default=None)
+        return due
 
     def _renew(self, ticket: Ticket, turn: Turn) -> list[int]:
         """Resend an expiring approval, or judge a request again after its delay. Return when to check it next."""
@@ -262,6 +279,7 @@ class Verdicts:
         if is_over or (
             ticket.judgement.approves
             and ticket.verdict_until_ms - RENEW_BEFORE_MS <= now_ms < ticket.expires_at_ms - RENEW_BEFORE_MS
+            and ticket not in self._queue
         ):
             self.again(ticket, turn)
         until_ms = ticket.judgement.wait_until_ms
@@ -270,20 +288,45 @@ class Verdicts:
             due.append(max(now_ms + 1000, ticket.verdict_until_ms - RENEW_BEFORE_MS))
         return due
 
-    def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
-        """Judge a request again and send the verdict. If an approval no longer holds, withdraw it with reason `why`."""
+    def again(
+        self, ticket: Ticket, turn: Turn, why: str = "policy-changed", *, at_once: bool = False
+    ) -> None:
+        """Judge a request again and send the verdict. If an approval no longer holds, withdraw it with reason `why`.
+
+        Among many others the verdict waits for its turn, unless `at_once` is set.
+        """
         was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
         self.judge_again(ticket, turn)
         if was_approved and not ticket.judgement.approves:
             # Keep the nonces reserved for bundles, since an approval that expires during a round trip can be
             # given again.
             self.drop_nonces(ticket, *turn.coordinators)
-        for coordinator in turn.coordinators:
-            if was_approved and not ticket.judgement.approves:
-                send_for_ticket(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
-            self.send_verdict(ticket, coordinator, turn)
+            ticket.withdrawal = why
+        # A host acts on the approvals that it holds, so it must learn at once that one has ended.
+        if (
+            at_once
+            or ticket.subject.claims_rescue
+            or (ticket.withdrawal and ticket.subject.is_channel_payment)
+        ):
+            self._queue.discard(ticket)
+            self._announce(ticket, turn)
+        else:
+            self._queue.add(ticket)
+            self._send_queued(turn)
         if ticket.judgement.asks_owner and not asked:
             turn.ask(self.question(ticket))
+
+    def _send_queued(self, turn: Turn) -> None:
+        for ticket in self._queue.due(turn.now.monotonic_ms):
+            if ticket.request_id in self._tickets.whole:
+                self._announce(ticket, turn)
+
+    def _announce(self, ticket: Ticket, turn: Turn) -> None:
+        for coordinator in turn.coordinators:
+            if ticket.withdrawal and not ticket.judgement.approves:
+                send_for_ticket(Kind.WITHDRAW, Withdraw(ticket.withdrawal), ticket, coordinator, turn)
+            self.send_verdict(ticket, coordinator, turn)
+        ticket.withdrawal = ""
 
     def again_for_payees(self, refused: Subject, turn: Turn) -> None:
         """Judge the other transactions again that pay a payee who was just refused, or is no longer."""
@@ -297,7 +340,7 @@ class Verdicts:
         earlier = Precedent.open(signed, turn.now.wall_ms)
         for ticket in self._tickets.live():
             is_waiting = ticket.judgement.decision in (Decision.ASK, Decision.WAIT)
-            if is_waiting and earlier.repeated_by(ticket.subject.spend):
+            if is_waiting and ticket not in self._queue and earlier.repeated_by(ticket.subject.spend):
                 self.again(ticket, turn)
 
     def judge_all(self, turn: Turn, *, quietly: bool = False, only: Container[bytes] | None = None) -> None:
@@ -321,7 +364,7 @@ class Verdicts:
         if self._is_unchanged(ticket, turn):
             self.judge_again(ticket, turn)  # for the age that the owner is shown
         else:
-            self.again(ticket, turn)
+            self.again(ticket, turn, at_once=True)
 
     def _is_unchanged(self, ticket: Ticket, turn: Turn) -> bool:
         judgement = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)

@@ -334,7 +334,8 @@ def test_a_coordinator_that_lists_without_end_is_asked_for_its_first_list() -> N
     asked: list[Kind] = []
 
     def hook(envelope: Envelope) -> Iterable[Envelope]:
-        asked.append(envelope.kind)
+        if envelope.sender != "client":  # which does not search
+            asked.append(envelope.kind)
         if envelope.kind is Kind.OPEN_LIST:
             return [resigned(world, envelope, wallets=tuple(world.entropy() for _ in range(64)))]
         return [envelope]
@@ -343,4 +344,4 @@ def test_a_coordinator_that_lists_without_end_is_asked_for_its_first_list() -> N
     search = world.looks(ms=30_000)
     assert len(search.listed) == 64
     assert not search.found({})
-    assert asked.count(Kind.STATUS_QUERY) <= 17 * (MAX_FETCHED + 2)
+    assert MAX_FETCHED < asked.count(Kind.STATUS_QUERY) <= 17 * (MAX_FETCHED + 2)

@@ -1,0 +1,92 @@
+"""Decides which of a client's open signing requests to send again, and which to ask about."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+
+from cluster.devices.client_views import ENDED, SigningView
+from cluster.devices.polling import Polling
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.window import Window
+from cluster.protocol.messages.states import StatusState
+
+PLACES = 16
+"""How many requests that were sent again may be unanswered."""
+
+
+def needs_resend(view: SigningView, wall_ms: int) -> bool:
+    """Return True if the request must be resent. Once it has expired, only its status can be queried."""
+    return view.state == StatusState.UNSENT and view.asked.expires_at_ms >= wall_ms
+
+
+class Following:
+    """Sends a coordinator the requests that it may lack as fast as it answers, and polls the others in turn."""
+
+    def __init__(self, views: Mapping[bytes, SigningView]) -> None:
+        self._views = views
+        self._window = Window(PLACES)
+        self._unsent: deque[bytes] = deque()
+        self._polling = Polling()
+        self._rescues = Polling(longest_ms=FIRST_PAUSE_MS)
+
+    def begin_round(self, coordinator: bytes, now: Now) -> list[SigningView]:
+        """Return the requests to poll now, and queue the others that are due for `to_resend`."""
+        rescues, polled, unsent = [], [], []
+        for request_id, view in self._views.items():
+            if view.final is not None or view.state in ENDED:
+                continue
+            if view.subject.claims_rescue:
+                rescues.append(request_id)
+            elif not _may_lack(coordinator, view, now.wall_ms):
+                polled.append(request_id)
+            elif view.backoff.is_due(now.monotonic_ms):
+                unsent.append(request_id)
+        self._unsent = deque(sorted(unsent, key=lambda key: _turn_of(self._views[key], coordinator)))
+        chosen = self._rescues.choose(rescues, now.monotonic_ms)
+        chosen += self._polling.choose(polled, now.monotonic_ms)
+        for request_id in chosen:
+            self._views[request_id].asked_at.add(coordinator)
+        return [self._views[request_id] for request_id in chosen]
+
+    def to_resend(self, coordinator: bytes, now: Now) -> list[SigningView]:
+        """Return the queued requests that the window allows."""
+        views, now_ms = [], now.monotonic_ms
+        while self._unsent and self._window.has_room(now_ms):
+            request_id = self._unsent.popleft()
+            view = self._views.get(request_id)
+            if view and needs_resend(view, now.wall_ms) and not self._window.awaits(request_id, now_ms):
+                view.backoff.sent(now_ms, len(view.request.letter))
+                self._window.sent(request_id, len(view.request.letter), now_ms)
+                view.asked_at.add(coordinator)
+                views.append(view)
+        return views
+
+    def answered(self, view: SigningView, coordinator: bytes, now_ms: int, *, is_news: bool) -> None:
+        """Note that a coordinator has reported on a request."""
+        request_id = view.subject.request_id
+        self._window.answered(request_id, now_ms)
+        view.backoff.reset()
+        if view.open and view.state != StatusState.UNSENT:
+            view.open_at.add(coordinator)
+        else:
+            view.open_at.clear()  # the others must confirm a failure without waiting for its turn
+        if is_news:
+            self._polling.hurry(request_id)
+
+    def reset(self) -> None:
+        """End all pauses, after a reconnection or a failover."""
+        self._window.clear()
+        self._polling.reset()
+        for view in self._views.values():
+            view.backoff.reset()
+
+
+def _may_lack(coordinator: bytes, view: SigningView, wall_ms: int) -> bool:
+    """A client that waits changes its coordinator twice a minute, and must not send its whole backlog each time."""
+    return needs_resend(view, wall_ms) and coordinator not in view.open_at
+
+
+def _turn_of(view: SigningView, coordinator: bytes) -> tuple[bool, int]:
+    return coordinator in view.asked_at, view.backoff.sent_ms or 0
