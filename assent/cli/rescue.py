@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.members.boards import rescuer_of
+from assent._client.members.boards import node_beside, rescuer_of
 from assent._client.rescue.events import CoinsLeftOut
 from assent._client.rescue.remains import other_wallets, report_channel_wallets
 from assent._client.rescue.rescue import (
@@ -95,6 +95,12 @@ _BROADCAST_IT = "Signed. Broadcast this transaction with any wallet or block exp
     ),
 )
 @click.option(
+    "--node",
+    "as_node",
+    is_flag=True,
+    help="With --listen: ask as this device's node, because its client has too many failed or open requests.",
+)
+@click.option(
     "--door",
     default="",
     metavar="HOST:PORT",
@@ -137,6 +143,7 @@ def rescue(
     most: int,
     replace_payments: bool,
     listen: str,
+    as_node: bool,
     door: str,
     certificate: Path | None,
     key: Path | None,
@@ -172,9 +179,10 @@ def rescue(
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     phones = _phone_access(datadir.network, listen, door, certificate, key, page)
+    asker = _node_of(datadir, listen) if as_node else datadir
     rescued = wallet_to_rescue(datadir, wallet)
     report_channel_wallets(datadir, rescued.name, progress)
-    listener = _Listener(call, rescued, listen, phones, timeout_s)
+    listener = _Listener(call, asker, rescued, listen, phones, timeout_s)
     if psbt_file is not None:
         report = _Report(call.output, datadir, rescued.name, syncs=False)
         listener.sign(_read_cosigner_reply(psbt_file), Sweep(), report)
@@ -200,6 +208,7 @@ class _Listener:
     """This device as the coordinator of one rescue, which accepts the nodes at the address `listen`."""
 
     call: Call
+    asker: DataDir
     rescued: RescuedWallet
     listen: str
     phones: PhoneAccess | None
@@ -209,7 +218,7 @@ class _Listener:
         """Have the nodes sign, then finish the rescue or write it for a co-signer. With --psbt, `sweep` is empty."""
         call, datadir, progress = self.call, report.datadir, self.call.output.report
         result = sign_without_coordinator(
-            datadir,
+            self.asker,
             call.unlock,
             self.rescued,
             source.psbt,
@@ -258,6 +267,17 @@ def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, ps
             "--psbt needs --listen, and excludes --coins, --coin and --out; with a coordinator, use `assent sign`",
             code="conflicting-options",
         )
+
+
+def _node_of(datadir: DataDir, listen: str) -> DataDir:
+    if not listen:
+        raise UsageError(
+            "--node needs --listen, since a coordinator serves only clients", code="conflicting-options"
+        )
+    node = datadir if read_config(datadir).role == "node" else node_beside(datadir)
+    if node is None:
+        raise UsageError("this device has no node; run the command on one that has", code="wrong-role")
+    return node
 
 
 def _phone_access(

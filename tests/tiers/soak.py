@@ -33,6 +33,7 @@ LONG = {
     "ASSENT_STORIES": "all",  # every set of nodes, scheme and quorum, and a phone's whole life in WebKit
     "ASSENT_STORM_LETTERS": "100000",  # hostile messages
     "ASSENT_UPGRADE": "1",  # of the policies of every release's devices
+    "ASSENT_WAITING": "500",  # payments that wait for approval through a restart, and through a freeze
     "ASSENT_WALLETS": "1000",  # for coin selection
     "ASSENT_WITHDRAWALS": "1000",  # over HTTP, while each process is killed twice
 }
