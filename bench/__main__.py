@@ -23,6 +23,7 @@ PARTS = (
     "speed",
     "commands",
     "flood",
+    "backlog",
     "links",
     "growth",
     "payments",
