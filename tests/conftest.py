@@ -70,7 +70,7 @@ def _local_clusters_keep_their_ports() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[None]:
     """Cache repeated pure work. This is a fixture because the benchmarks share the harnesses and must not cache."""
     with pytest.MonkeyPatch.context() as patch:
         own = tmp_path_factory.getbasetemp()
@@ -80,6 +80,8 @@ def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]
         shared.folder.mkdir(exist_ok=True)
         for share in (once.addresses, once.signatures, once.texts, once.commands):
             share(patch)
+        if pytestconfig.option.tier == "quick":  # the other tiers run the same tests without this
+            once.primitives(patch)
         patch.setattr(Person, "is_warm", True)
         yield
 

@@ -11,10 +11,11 @@ from nacl.pwhash import argon2id
 from worlds import shared
 from worlds.world import TestIdentity
 
+from cluster.io.settings import strict_yaml
 from cluster.io.settings.files import profile_of_texts
-from cluster.process import ownership
+from cluster.process import ownership, party
 from cluster.protocol.messages import codec
-from curve import bip32_tweak, schnorr_verify
+from curve import Point, Scalar, bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
@@ -94,3 +95,20 @@ def commands(patch: pytest.MonkeyPatch) -> None:
     look = ownership._claimed_by_another
     by_path = cache(lambda _: look())
     patch.setattr(ownership, "_claimed_by_another", lambda: by_path(tuple(sys.path)))
+
+
+def primitives(patch: pytest.MonkeyPatch) -> None:
+    """Cache public points and YAML trees, and seal all seeds with one salt, so that `commands` can cache their keys."""
+    parse, multiply, seal = Point.from_bytes, Point.__rmul__, party.seal
+    parsed, multiplied = lru_cache(16_384)(parse), lru_cache(16_384)(multiply)
+
+    def parsing(data: bytes) -> Point:
+        return parsed(data) if isinstance(data, bytes) else parse(data)
+
+    def multiplying(point: Point, scalar: Scalar) -> Point:
+        return multiplied(point, scalar) if isinstance(scalar, Scalar) else multiply(point, scalar)
+
+    patch.setattr(Point, "from_bytes", staticmethod(parsing))
+    patch.setattr(Point, "__rmul__", multiplying)
+    patch.setattr(strict_yaml, "tree_of", lru_cache(256)(strict_yaml.tree_of))
+    patch.setattr(party, "seal", lambda *given, salt, **more: seal(*given, salt=bytes(len(salt)), **more))

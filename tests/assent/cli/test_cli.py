@@ -7,6 +7,7 @@ import os
 import stat
 from io import StringIO
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,7 @@ from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.records.log import Anchored, Head
+from cluster.protocol.roster.roster import match_words
 
 
 @pytest.fixture
@@ -305,6 +307,14 @@ def test_a_confirmation_may_be_short(
     three(home, capsys)
     monkeypatch.setattr("sys.stdin", StringIO(f"{typed}\n"))
     assert run(["roster", "accept", "roster.json", "--datadir", "one"]) == code
+
+
+def test_accepting_a_roster_computes_its_slow_fingerprint_once(home: Path, capsys, monkeypatch) -> None:
+    three(home, capsys)
+    monkeypatch.setattr("sys.stdin", StringIO("yes\n"))
+    with patch("assent._device.roster.match_words", wraps=match_words) as computed:
+        assert run(["roster", "accept", "roster.json", "--datadir", "one"]) == 0
+    assert computed.call_count == 1
 
 
 def test_a_roster_without_this_party_is_refused(
