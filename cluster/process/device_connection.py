@@ -18,6 +18,7 @@ from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
+from cluster.io.transport.profile import DIAL_S
 from cluster.process.driver import LONGEST_POLL_MS, Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -39,13 +40,16 @@ if TYPE_CHECKING:
 
 __all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection", "check_member"]
 
-CONNECT_S = 15.0
+CONNECT_S = DIAL_S
 """How long to try connecting before the coordinator counts as unreachable."""
 
 _UPGRADED_S = 1.0
 """How long a wait gives coordinators that are too old to greet again, as they do once they are upgraded."""
 
 _RESTING_MS = 60_000
+
+_PAUSE_S = 1.0
+"""A wait of up to this length is a pause between two looks, which a slow link does not lengthen."""
 
 LOCK_HOLD_S = 1.0
 """How long a client command holds the data directory's lock while it waits. Most signatures take less."""
@@ -76,6 +80,9 @@ class Connecting(Machine, Protocol):
     def coordinator(self) -> bytes:
         """The identity key of the current coordinator."""
 
+    def postpone_failover(self, now: Now) -> None:
+        """Start again to measure how long the current coordinator is silent."""
+
     def clocks_apart(self, now: Now) -> ClockSkew:
         """Return the measured difference between this device's clock and the clocks of its peers."""
 
@@ -88,6 +95,12 @@ def _unreachable(entries: Collection[CoordinatorEntry]) -> PeerError:
         f"{places} cannot be reached; is {which} running, and is the address right?",
         code="coordinator-unreachable",
     )
+
+
+def _is_dialling(endpoints: Collection[NodeEndpoint]) -> bool:
+    """Return True if no connection is up, and one is in its first attempt."""
+    is_up = any(endpoint.connected() for endpoint in endpoints)
+    return not is_up and any(endpoint.is_dialling() for endpoint in endpoints)
 
 
 class _Connection:
@@ -108,7 +121,9 @@ class _Connection:
             entry.identity: NodeEndpoint(entry.endpoint, entry.transport, secret, socks=socks)
             for entry in entries
         }
-        self._driver = Driver(machine, memory, NodeLinks(self._endpoints))
+        self._driver = Driver(machine, memory, NodeLinks(self._endpoints), on_turn=self._excuse_dialling)
+        self._link_delay_s = 0.0
+        """Half of the time spent waiting for a connection: about two round trips, which an answer of a node takes."""
 
     @property
     def where(self) -> str:
@@ -162,11 +177,17 @@ class _Connection:
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
         """Run the event loop until `until()` is true or the timeout expires, and return `until()`.
 
+        The timeout starts once a connection is up or all have failed, and is longer on a slow link.
+
         Raises:
             PeerError: no coordinator is reachable, or all are too old.
             AuthenticationError: every coordinator rejects this device.
             KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
+        called = time.monotonic()
+        self._await_dialling(self._endpoints.values())
+        if timeout_s > _PAUSE_S:
+            timeout_s += self._link_delay_s
         started = time.monotonic()
         connected = False
 
@@ -181,7 +202,7 @@ class _Connection:
                     code="unknown-device",
                 )
             waited_s = time.monotonic() - started
-            if not connected and waited_s > CONNECT_S:
+            if not connected and time.monotonic() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
             return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_too_old())
 
@@ -191,9 +212,28 @@ class _Connection:
             raise _unreachable(self._entries.values())
         if self._are_all_too_old() and not until():
             raise PeerError(too_old_text(self.where), code="coordinator-too-old")
-        if time.monotonic() - started > LOCK_HOLD_S:
+        if time.monotonic() - called > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
+
+    def _await_dialling(self, endpoints: Collection[NodeEndpoint]) -> None:
+        """Run the event loop until one of these connections is up, or the first attempt of each has failed."""
+        if not _is_dialling(endpoints):
+            return
+        started = time.monotonic()
+
+        def enough() -> bool:
+            self._release_lock(LOCK_HOLD_S)
+            return not _is_dialling(endpoints) or time.monotonic() - started > CONNECT_S
+
+        if self._driver.run(until=enough):
+            raise KeyboardInterrupt
+        if any(endpoint.connected() for endpoint in endpoints):
+            self._link_delay_s = max(self._link_delay_s, (time.monotonic() - started) / 2)
+
+    def _excuse_dialling(self) -> None:
+        if len(self._endpoints) > 1 and _is_dialling(self._endpoints.values()):
+            self._machine.postpone_failover(now())
 
     def _are_all_too_old(self) -> bool:
         return self._entries.keys() <= self._machine.members.unable
@@ -318,7 +358,8 @@ class PersonConnection(_Connection):
         return approved_before(self._party.records, self.person.wallets, spend)
 
     def _reached(self, endpoint: NodeEndpoint) -> bool:
-        """Wait up to OTHER_COORDINATOR_WAIT_S for a connection, and return True if it is up."""
+        """Wait for a connection's first attempt and OTHER_COORDINATOR_WAIT_S more. Return True if it is up."""
+        self._await_dialling([endpoint])
         self.wait(
             lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, OTHER_COORDINATOR_WAIT_S
         )

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from e2e.crash_cluster import profiles
 from e2e.joined import ASKED, COMMON, OWN, QUICK, Devices
-from e2e.terminals import Person, Terminal
+from e2e.terminals import Person
 from e2e.warm import Warm
 from worlds.btcd import FAUCET, MINER, Btcd, program
 from worlds.ports import free_port
@@ -22,6 +22,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 pytestmark = pytest.mark.slow
 
 ROUND_TRIP_S, BYTES_PER_S = 2.0, 50_000
+PASSPHRASE = "Passphrase[^\n]*: "
 
 
 @pytest.fixture(scope="module")
@@ -32,14 +33,8 @@ def paired(tmp_path_factory) -> Iterator[tuple[Devices, str]]:
         yield devices, devices.all_the_way("--bind", f"tcp://127.0.0.1:{inner}")
 
 
-def typed(devices: Devices, name: str, *words: str) -> Terminal:
-    at = devices.begin(name, *words)
-    at.answer("Passphrase[^\n]*: ", f"the passphrase of {name}")
-    return at
-
-
 @pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
-def test_start_join_and_pay_lead_to_a_mined_payment(paired, tmp_path: Path) -> None:
+def test_start_join_and_pay_lead_to_a_mined_payment(paired, tmp_path: Path, request) -> None:
     devices, address = paired
     with (
         Btcd(tmp_path / "btcd", FAUCET) as btcd,
@@ -50,14 +45,18 @@ def test_start_join_and_pay_lead_to_a_mined_payment(paired, tmp_path: Path) -> N
         btcd.mine(1)
         used = devices.run("home", "chain", "use", to_btcd.where)
         assert used.returncode == 0, used.stderr
-        paying = typed(devices, "home", "pay", MINER, "500_000sat", "--fee", "2sat/vB", "--yes")
+        paying = devices.people["home"].gives("pay", MINER, "500_000sat", "--fee", "2sat/vB", "--yes")
+        request.addfinalizer(paying.kill)
+        paying.answer(PASSPHRASE, "the passphrase of home")
         number = paying.see(r"number:? (\d{6})")[1]
         for name in ("home", "phone"):
-            [request] = eventually(
+            [waiting] = eventually(
                 lambda name=name: json.loads(devices.run(name, "pending", "--json").stdout)["pending"],
                 pause_s=2,
             )
-            approving = typed(devices, name, "approve", request["id"], "--number", number)
+            approving = devices.begin(name, "approve", waiting["id"], "--number", number)
+            approving.answer("Type yes: ?", "yes")
+            approving.answer(PASSPHRASE, f"the passphrase of {name}")
             assert approving.end() == 0, approving.screen
         assert paying.end() == 0, paying.screen
         [txid] = eventually(lambda: btcd("getrawmempool"))
@@ -80,7 +79,7 @@ def test_a_new_node_is_invited(paired) -> None:
     newcomer.answer(ASKED, inviter_code)
     inviter.answer(ASKED, newcomer_code)
     newcomer.answer("Join with this policy.*: ", "y")
-    inviter.answer("Passphrase[^\n]*: ", "the passphrase of phone")
+    inviter.answer(PASSPHRASE, "the passphrase of phone")
     newcomer.see("this fingerprint:")
     for terminal in (newcomer, inviter):
         assert terminal.end() == 0, terminal.screen
