@@ -342,6 +342,7 @@ class Coordinator:
         elif was_away and role == "node":
             self.signing.reconnected(sender, turn, was_offline=was_offline)
             self.people.reconnected(sender)
+            self.keygen.reconnected(sender)
         if (started or was_away) and role == "node":
             self.policies.greeted(sender, turn)
         self.presence.receive_clock(opened, turn.now.wall_ms)
