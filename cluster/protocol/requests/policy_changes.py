@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
 from cluster.protocol.messages.tails import Tail, bound_id
-from cluster.protocol.requests.consenters import may_send as may_send  # noqa: PLC0414
 from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
