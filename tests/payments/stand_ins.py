@@ -46,7 +46,7 @@ _CLOCK_READERS = (
     "assent.service.retrying",
     "assent.service.worker",
     "cluster.process.device_connection",
-    "cluster.process.driver",
+    "cluster.process.clock",
     "cluster.io.walletdb.database",
 )
 
