@@ -86,9 +86,9 @@ def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
     assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
 
 
-def test_a_channel_of_release_13_takes_the_newest_rules_with_its_open_payments():
-    cluster = Reopened(13)
-    cluster.restart(OTHER)
+@pytest.mark.parametrize("release", [11, 12, 13])
+def test_a_channel_under_older_rules_takes_the_newest_with_its_open_payments(release):
+    cluster = Reopened(release)
     cluster.upgrade()
     cluster.meet_peer().peer.release()
     assert cluster.settle_orders(cluster.orders[1])[0].preimage == cluster.sample.sent[1].preimage
