@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 __all__ = ["OtherClientsUnknown", "WalletActivity", "fetch_activity"]
 
 _WAIT_S = 3.0
+"""How long each page of the list is awaited."""
 
 _OTHERS_WAIT_S = 0.5
 """How long the remaining coordinators are awaited once one has sent its whole list."""
@@ -80,6 +81,11 @@ def fetch_activity(
 
 
 def _wait(connection: ClientConnection, search: ActivitySearch) -> None:
-    connection.wait(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
+    def is_over() -> bool:
+        return bool(search.complete) or not search.awaited
+
+    listed = 0
+    while not connection.wait(is_over, _WAIT_S) and len(search.entries) > listed:
+        listed = len(search.entries)
     if search.complete and search.awaited:
         connection.wait(lambda: not search.awaited, _OTHERS_WAIT_S)

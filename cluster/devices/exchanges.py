@@ -18,8 +18,8 @@ from cluster.protocol.messages.codec import Message
 CLOSING_LIFE_MS = 24 * 3_600_000
 """How long a process retries a closing at an unreachable coordinator."""
 
-SEARCH_LIFE_MS = 10_000
-"""How long a process retries an activity query."""
+SEARCH_LIFE_MS = 60_000
+"""How long a process retries an activity query. This includes connecting, and every page on a slow link."""
 
 PER_ROUND = 16
 """The most closings, and the most other exchanges, that are repeated at once."""

@@ -358,11 +358,11 @@ class PersonConnection(_Connection):
         return approved_before(self._party.records, self.person.wallets, spend)
 
     def _reached(self, endpoint: NodeEndpoint) -> bool:
-        """Wait for a connection's first attempt and OTHER_COORDINATOR_WAIT_S more. Return True if it is up."""
-        self._await_dialling([endpoint])
+        """Wait OTHER_COORDINATOR_WAIT_S for a connection, or as long as its first attempt. Return True if it is up."""
         self.wait(
             lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, OTHER_COORDINATOR_WAIT_S
         )
+        self._await_dialling([endpoint])
         return endpoint.connected()
 
 

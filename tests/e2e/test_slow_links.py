@@ -58,9 +58,11 @@ def test_start_join_and_pay_lead_to_a_mined_payment(paired, tmp_path: Path, requ
             approving.answer("Type yes: ?", "yes")
             approving.answer(PASSPHRASE, f"the passphrase of {name}")
             assert approving.end() == 0, approving.screen
-        assert paying.end() == 0, paying.screen
+        paying.see("waiting for a miner")
         [txid] = eventually(lambda: btcd("getrawmempool"))
         btcd.mine(1)
+        assert paying.end() == 0, paying.screen
+        assert "cannot see the other clients" not in paying.screen
         mined = btcd("getrawtransaction", txid, 1)
         assert mined["confirmations"] == 1 and [coin["txid"] for coin in mined["vin"]] == [funding]
 
