@@ -14,6 +14,9 @@ from curve import tagged_hash
 
 __all__ = ["MOST_PAYEES", "NO_PAYEES", "PayeeLists", "missing_list", "packed", "payees_digest", "unpacked"]
 
+USE_PAYEE_FILE = "move payees to a file of addresses, and list that as `file:payees.csv`"
+"""The advice for a policy whose text has grown too large."""
+
 MOST_PAYEES = 100_000
 """The maximum total number of payees in the files of one profile."""
 

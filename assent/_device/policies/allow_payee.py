@@ -20,7 +20,7 @@ from cluster.admin.facts import no_policy
 from cluster.admin.pending import ChangeShown, PayeeProposed
 from cluster.admin.replies import ChangeTexts
 from cluster.errors import UsageError, one_line
-from cluster.io.settings.files import READERS, profile_of_texts
+from cluster.io.settings.files import READERS, SettingsError, profile_of_text, profile_of_texts
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
@@ -121,7 +121,9 @@ class Payee:
                     continue
                 new = with_payee(text, name, self.text, self.note)
                 changed = Texts(texts.text, new) if is_base else Texts(new, texts.base)
-                direction = compare(old, profile_of_texts(changed.text, changed.base)).direction
+                direction = compare(
+                    old, profile_of_text(changed.text, "the policy with this payee", changed.base)
+                ).direction
                 if direction in {Direction.LOOSER, Direction.BOTH}:
                     by_list[name] = changed
         return by_list
@@ -136,7 +138,10 @@ class Payee:
 
         If `list_name` is set, it must be that list.
         """
-        candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
+        try:
+            candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
+        except SettingsError:  # that node's policy has no room for the payee
+            return False
         return any(
             profile_of_texts(texts.text, texts.base).digest.hex() == change.digest for texts in candidates
         )

@@ -8,7 +8,7 @@ from pathlib import Path
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings.files import parse_settings, profile_of_text, profile_of_texts
 from cluster.io.settings.payee_files import with_payee_lists
-from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.reading import read_policy_text
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Profiles, Texts
@@ -74,7 +74,7 @@ def _read(file: Path) -> tuple[str, PayeeLists]:
 
     The hash of each of those files is inserted into the text, which ties the profile to their exact contents.
     """
-    text = read_settings_text(file)
+    text = read_policy_text(file)
     try:
         network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))
     except (ProfileError, ValueError):

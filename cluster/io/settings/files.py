@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.reading import read_policy_text
 from cluster.io.settings.strict_yaml import (
     MAX_DEPTH,
     MAX_FILE_BYTES,
     MAX_NODES,
+    POLICY_TOO_LARGE,
     SettingsError,
     parse_settings,
 )
@@ -36,7 +37,7 @@ __all__ = [
 
 def load_profile(path: Path) -> Profile:
     """Load the policy profile in a file. Raise SettingsError, with file, line and key path, if it is invalid."""
-    return profile_of_text(read_settings_text(path), str(path))
+    return profile_of_text(read_policy_text(path), str(path))
 
 
 READERS = Readers(read_payee, zone_of, descriptor_scripts)
@@ -52,6 +53,8 @@ def profile_of_text(
     files. A profile with a missing list can be read and compared, but cannot judge requests (see
     `Profile.missing_payees`).
     """
+    if len(text) > MAX_FILE_BYTES:
+        raise SettingsError(file, 0, "", POLICY_TOO_LARGE)
     base_profile = profile_of_text(base, f"{file} (base)", payees=payees) if base else None
     known = dict(payees)
 

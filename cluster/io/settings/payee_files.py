@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError, one_line
@@ -25,6 +26,7 @@ from taproot import Network
 __all__ = ["parse_payees", "payee_list", "read_payees", "with_payee_lists"]
 
 _MAX_BYTES = 64 * 1024 * 1024
+_FEWER = "remove those that you no longer pay, or let a tier with a budget pay anyone"
 _MAX_REPORTED = 5
 """The maximum number of invalid lines that one error reports."""
 
@@ -48,6 +50,11 @@ def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, Pa
             continue
         if name not in lists:
             lists[name] = packed(read_payees(folder / name, network))
+            if sum(map(_count, lists.values())) > MOST_PAYEES:
+                raise ConfigError(
+                    f"the files of one profile list more than {MOST_PAYEES:_} payees in total; {_FEWER}",
+                    code="too-many-payees",
+                )
         actual_digest = payees_digest(lists[name]).hex()
         if digest is not None and digest != actual_digest:
             raise ConfigError(
@@ -60,11 +67,6 @@ def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, Pa
             lines[index] = re.sub(
                 rf"file:{re.escape(name)}(?![\w.#-])", f"file:{name}#{actual_digest}", lines[index]
             )
-    if sum(map(_count, lists.values())) > MOST_PAYEES:
-        raise ConfigError(
-            f"the files of one profile list more than {MOST_PAYEES:_} payees in total; shorten them",
-            code="too-many-payees",
-        )
     return "".join(lines), tuple(sorted((payees_digest(payees), payees) for payees in set(lists.values())))
 
 
@@ -110,8 +112,13 @@ def read_payees(path: Path, network: Network) -> set[bytes]:
 
 def parse_payees(data: bytes, name: str, network: Network) -> set[bytes]:
     """Act as `read_payees` on the unwrapped content of the file `name`."""
+    addresses = _addresses(data, name)
+    if len(addresses) > MOST_PAYEES:
+        raise ConfigError(
+            f"{one_line(name)}: has more than {MOST_PAYEES:_} payees; {_FEWER}", code="too-many-payees"
+        )
     seen, problems = dict[bytes, int](), list[str]()
-    for number, address in _addresses(data, name):
+    for number, address in addresses:
         try:
             script = read_policy_payee(address, network, f"line {number}").script
         except UsageError as error:
@@ -127,18 +134,14 @@ def parse_payees(data: bytes, name: str, network: Network) -> set[bytes]:
         raise ConfigError(
             f"{one_line(name)}: has no payees; write one address per line", code="payee-list-empty"
         )
-    if len(seen) > MOST_PAYEES:
-        raise ConfigError(
-            f"{one_line(name)}: has {len(seen):_} payees; the limit is {MOST_PAYEES:_}",
-            code="too-many-payees",
-        )
     return set(seen)
 
 
 def _addresses(data: bytes, name: str) -> list[tuple[int, str]]:
-    """Return the line number and address of each row that is not a comment or a total."""
+    """Return the line number and address of each row that is not a comment or a total, to one past the limit."""
     try:
         table = read_table(data)
-        return [(row.line, table.address(row)) for row in table.rows if not (row.is_comment or row.is_total)]
+        rows = (row for row in table.rows if not (row.is_comment or row.is_total))
+        return [(row.line, table.address(row)) for row in islice(rows, MOST_PAYEES + 1)]
     except TableError as error:
         raise ConfigError(f"{one_line(name)}: {error}") from None

@@ -29,11 +29,16 @@ from yaml.events import (
 )
 
 from cluster.errors import ConfigError
+from policy.profile.payee_lists import USE_PAYEE_FILE
 from policy.profile.tree import Entry, Mapping, Node, Scalar, Sequence
 from policy.profile.wording import shown
 
 MAX_FILE_BYTES = 256 * 1024
 """The maximum size of a settings file."""
+
+POLICY_TOO_LARGE = (
+    f"is larger than {MAX_FILE_BYTES // 1024} KiB, which holds about 3,000 named payees; {USE_PAYEE_FILE}"
+)
 
 MAX_DEPTH = 16
 """The maximum nesting depth of mappings and lists."""

@@ -25,7 +25,10 @@ REASONS = {
     "proposer": "the proposer is suspended or no longer a member",
     "crowded": "too many of the proposer's proposals wait for consents; propose the payee again later",
     "name-taken": "another payee has this name",
-    "policy-full": "its policy is too large, or its list cannot be edited",
+    "policy-full": (
+        "its policy would exceed 200 KiB (about 2,300 named payees), or its list cannot be edited; "
+        "its owner can move payees to a file of addresses, and list that as `file:payees.csv`"
+    ),
     "tightened": "its owner has tightened its policy since",
 }
 

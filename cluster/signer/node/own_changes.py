@@ -44,7 +44,7 @@ from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
 from policy.profile.change_rule import ChangeRule
-from policy.profile.payee_lists import NO_PAYEES
+from policy.profile.payee_lists import NO_PAYEES, USE_PAYEE_FILE
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
@@ -232,7 +232,7 @@ class Changes:
         Raises ValueError, with the state unchanged, if the profile is not accepted.
         """
         if len(texts.text.encode()) > MAX_TEXT_BYTES or len(texts.base.encode()) > MAX_TEXT_BYTES:
-            raise ValueError(f"the profile is larger than {MAX_TEXT_BYTES // 1024} KiB")
+            raise ValueError(f"the profile is larger than {MAX_TEXT_BYTES // 1024} KiB; {USE_PAYEE_FILE}")
         profiles = self._judge.profiles
         weighing = profiles.weigh(texts, wallet_id)
         if not weighing.loosens:
@@ -271,7 +271,7 @@ class Changes:
         if old is not None and len(texts) + len(texts_of(old)) > MAX_CHANGE_BYTES:
             raise ValueError(
                 f"this looser profile and the active one together exceed {MAX_CHANGE_BYTES // 1024} KiB, "
-                "the most that can be announced to the other nodes; shorten it"
+                f"the most that can be announced to the other nodes; {USE_PAYEE_FILE}"
             )
         is_crowded = len(self._proposed_ms) >= MAX_A_DAY and self._proposed_ms[0] > now_ms - DAY_MS
         if is_crowded and not self.is_offline:

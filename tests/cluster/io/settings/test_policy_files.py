@@ -237,7 +237,7 @@ def test_each_fault_names_its_line_and_how_to_mend_it(case: Faulty, tmp_path: Pa
         (b"", 1, "start from the examples"),
         (b"# nothing yet\n", 1, "start from the examples"),
         (b"schema: 1\nname: h\xf6me\n", 2, "save the file as UTF-8"),
-        (GOOD.encode() + b"#" * MAX_FILE_BYTES, 0, "is it the right file"),
+        (GOOD.encode() + b"#" * MAX_FILE_BYTES, 0, "file:payees.csv"),
     ],
     ids=["empty", "only remarks", "Latin-1", "too large"],
 )
