@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from assent._client.backend.advice import explain_fault
+from assent._client.backend.service_scan import ServiceScan
 from assent._client.backend.sync_progress import SyncProgress
 from assent._client.payment_state.channel_accounts import revert_removed_closes
 from assent._client.payment_state.labels import LabelsLost
@@ -25,6 +26,7 @@ from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, StateError
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.io.walletdb.backends import connect_backends, split_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
@@ -100,6 +102,7 @@ class SyncedWallet:
     """The client's channel wallets, as `named_wallet` found them, so that no command loads the record log again."""
     channels_asked_ms: int = 0
     """When this process last got the channel host's status, in Unix milliseconds."""
+    service_scan: ServiceScan | None = None
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:
@@ -117,7 +120,14 @@ class SyncedWallet:
             if self.source is None:
                 self.source = self.connect()
             progress = partial(self.reporter.progress, Step.BLOCKS)
-            self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
+            self.tip = follow(
+                self.book,
+                self.source,
+                self.known.used,
+                self.known.since_s,
+                progress,
+                before_scan=self._let_service_scan,
+            )
             self.trouble, self.ledger.tip = "", self.tip.height
             self.ledger.store_synced(self.tip.time_s)
             if is_channel_wallet(self.known.wallet.charter):
@@ -125,6 +135,12 @@ class SyncedWallet:
         except ChainFault as fault:
             self.disconnect()
             self.trouble = self.explain(fault)
+
+    def _let_service_scan(self, tip: Tip) -> None:
+        party = self.ledger.party
+        # The service may need the client's lock.
+        if self.service_scan is not None and party is not None and party.left is not None:
+            self.service_scan.run(self.online(), self.ledger.wallet_id, self.known.used, self.known.since_s)
 
     def follow_blocks(self) -> None:
         """Do the rest of `sync`: update the swaps and the payments."""
@@ -276,6 +292,8 @@ def _opened_database(
             reporter,
             partial(explain_fault, datadir, config),
         )
+        if any(isinstance(backend, ElectrumBackend) for backend in config.chain):
+            wallet.service_scan = ServiceScan(datadir, reporter)
         stack.callback(wallet.disconnect)
         stack.callback(wallet.locks.close)
         yield wallet

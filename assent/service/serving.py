@@ -30,6 +30,7 @@ from assent.service.members import start_following
 from assent.service.optional_parts import OptionalParts
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
+from assent.service.scanning import Scanners
 from assent.service.status import StatusBoard
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
@@ -78,8 +79,11 @@ def serve(
         wallets = _Wallets(progress, datadir, keys, requests, parts, board)
         start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
         devices = DeviceRequests(progress, datadir, keys, wallets.roster)
+        scanners = Scanners(progress, datadir)
 
         def answer(request: Request) -> Reply | Deferred:
+            if request.get("do") == "scan":
+                return scanners.answer(request)
             return wallets.status() if request.get("do") == "status" else devices.accept(request)
 
         with (

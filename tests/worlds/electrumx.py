@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import subprocess
@@ -52,6 +53,22 @@ class ElectrumX:
             except OSError:
                 continue
         return self
+
+    def await_height(self, height: int) -> None:
+        """Return as soon as the server announces this block, which is a few seconds after btcd has it."""
+        calls = {"server.version": ["test", ["1.4", "1.6"]], "blockchain.headers.subscribe": []}
+        with (
+            socket.create_connection(("127.0.0.1", self.port), PATIENCE_S) as line,
+            line.makefile() as replies,
+        ):
+            for method, params in calls.items():
+                line.sendall(
+                    json.dumps({"jsonrpc": "2.0", "id": method, "method": method, "params": params}).encode()
+                    + b"\n"
+                )
+                reply = json.loads(replies.readline())["result"]
+            while reply["height"] < height:
+                [reply] = json.loads(replies.readline())["params"]
 
     def __exit__(self, *what: object) -> None:
         self.process.terminate()

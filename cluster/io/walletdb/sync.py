@@ -6,7 +6,7 @@ rescan, a pruned node or a server that hides something loses no history. Several
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from chain.source import ChainTx, Progress, Source, Tip
@@ -25,12 +25,21 @@ _MANY_SCRIPTS, _FEW_BLOCKS = 20_000, 144
 """With more scripts and no more new blocks than this, the blocks are read whole: that costs the same for any wallet."""
 
 
-def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int, progress: Progress) -> Tip:
+def follow(
+    database: WalletDb,
+    source: Source,
+    used: Sequence[int],
+    since_s: int,
+    progress: Progress,
+    *,
+    before_scan: Callable[[Tip], None] = lambda tip: None,
+) -> Tip:
     """Scan the blocks that the database lacks, also those of an unfinished rescan, and return the chain tip.
 
     Args:
         used: the first unissued address index of each branch, freshly read. The scan extends a gap limit beyond it.
         since_s: the wallet's creation time. 0 scans every block that the source has.
+        before_scan: called once the database says what is missing. It may have another process scan that.
     """
     # Read this before the tip, so that blocks another command scans meanwhile are not mistaken for a reorg.
     known = max(database.scans.state.reached, database.scalar("SELECT coalesce(max(height), -1) FROM tx"))
@@ -38,6 +47,7 @@ def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int
     first = first_block(database, source, since_s, tip.height)
     sync = _Sync(database, source, used, first, tip.height, progress)
     sync.plan(known)
+    before_scan(tip)
     sync.catch_up()
     sync.scan_missed()
     return tip
