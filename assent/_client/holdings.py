@@ -8,13 +8,13 @@ from msgspec.structs import replace
 from assent._client.books.channel_rows import ChannelRows
 from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
-from assent._client.payment_state.labels import transaction_labels
+from assent._client.payment_state.labels import transaction_label, transaction_labels
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.coins import Use, classify
-from assent._client.payments.results import OutputInfo
+from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
@@ -226,11 +226,21 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
     )
 
 
-def history(wallet: SyncedWallet) -> History:
-    """Return the wallet's transactions, and the payments that are not known to be on the network."""
-    labels, state = transaction_labels(wallet.ledger, wallet.labels), wallet.ledger.state()
+def history(wallet: SyncedWallet, newest: int | None = None) -> History:
+    """Return the wallet's transactions, and the payments that are not known to be on the network.
+
+    With `newest`, return only that many transactions, and nothing that moved within channels.
+    """
+    state = wallet.ledger.state()
+    transactions = wallet.book.history(newest)
     query = "SELECT a.txid, p.body FROM payment_attempt a CROSS JOIN payment_record p ON p.id = a.payment"
-    bodies = dict(wallet.book.rows(query))
+    if newest is None:
+        labels = transaction_labels(wallet.ledger, wallet.labels)
+        bodies = dict(wallet.book.rows(query))
+    else:
+        txids = [tx.txid for tx in transactions]
+        labels = {shown: transaction_label(wallet.ledger, shown) for shown in map(shown_txid, txids)}
+        bodies = dict(row for raw in txids for row in wallet.book.rows(f"{query} WHERE a.txid = ?", raw))
     entries = tuple(
         _with_payment(
             wallet,
@@ -246,7 +256,7 @@ def history(wallet: SyncedWallet) -> History:
                 payment=None,
             ),
         )
-        for tx in wallet.book.history()
+        for tx in transactions
     )
     unsent: dict[UnfinishedPayment, Payment] = {}
     for payment in (payment for payment in state.holders() if payment.attempts):
@@ -259,13 +269,16 @@ def history(wallet: SyncedWallet) -> History:
         frozenset(entry.txid for entry in unsent if entry.state == "signed"),
         {entry.txid: summarise(payment, wallet.book.wallet.network) for entry, payment in unsent.items()},
     )
-    return _with_channels(wallet, result) if is_channel_wallet(wallet.known.wallet.charter) else result
+    if not is_channel_wallet(wallet.known.wallet.charter):
+        return result
+    return _with_channels(wallet, result, is_whole=newest is None)
 
 
-def _with_channels(wallet: SyncedWallet, result: History) -> History:
+def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> History:
     with wallet.book.reading():
-        channels, lightning = ChannelRows(wallet.ledger), lightning_history(wallet.ledger)
-        rows = channels.changes() + channels.unexplained(lightning)
+        channels = ChannelRows(wallet.ledger)
+        lightning = lightning_history(wallet.ledger) if is_whole else ()
+        rows = channels.changes() + channels.unexplained(lightning) if is_whole else []
     transfers = {shown_txid(txid): transfer for txid, transfer in channels.transfers.items()}
     entries = (
         replace(

@@ -1,4 +1,4 @@
-"""Hands the CSV export to other devices, in parts that fit into a message."""
+"""Hands the CSV export, or a page of its changes, to other devices, in parts that fit into a message."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from contextlib import closing
 from dataclasses import dataclass, field
 
 from assent._client.books.export import Period, csv_lines
+from assent._client.books.pages import BooksPages
 from assent._client.state import SyncedWallet
+from cluster.protocol.messages.tails import BOOKS_CURSOR, BOOKS_PAGED, encode, marked
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks
 
@@ -20,17 +22,24 @@ PART_BYTES = MAX_RELAYED_BYTES // 2
 class BooksParts:
     """Keeps the file that each device is fetching, so that all its parts come from one state of the wallet."""
 
-    _files: dict[str, tuple[object, bytes]] = field(default_factory=dict)
+    _files: dict[tuple[str, bool], tuple[object, bytes, bytes]] = field(default_factory=dict)
+    _pages: BooksPages = field(default_factory=BooksPages)
 
     def part(self, wallet: SyncedWallet, device: str, wish: GetBooks) -> BooksPart:
         """Return a part of the books as of the last sync. Raise ChainError if they are unknown or incomplete."""
-        wanted = wallet.ledger.wallet_id, wish.from_s, wish.until_s, wish.with_unpaid
-        kept, file = self._files.pop(device, (None, b""))
+        cursor = BOOKS_CURSOR.get(wish)
+        is_paged = cursor is not None
+        wanted = wallet.ledger.wallet_id, wish.from_s, wish.until_s, wish.with_unpaid, cursor
+        kept, file, digest = self._files.pop((device, is_paged), (None, b"", b""))
         if not wish.offset or kept != wanted:
-            period = Period(wish.from_s, wish.until_s)
-            with closing(csv_lines(wallet, period, with_unpaid=wish.with_unpaid)) as lines:
-                file = "".join(lines).encode()
+            file = _export(wallet, wish) if cursor is None else encode(self._pages.after(wallet, cursor))
+            digest = hashlib.sha256(file).digest()
         end = wish.offset + PART_BYTES
         if end < len(file):
-            self._files[device] = wanted, file
-        return BooksPart(file[wish.offset : end], len(file), hashlib.sha256(file).digest())
+            self._files[device, is_paged] = wanted, file, digest
+        return marked(BooksPart(file[wish.offset : end], len(file), digest), BOOKS_PAGED, is_set=is_paged)
+
+
+def _export(wallet: SyncedWallet, wish: GetBooks) -> bytes:
+    with closing(csv_lines(wallet, Period(wish.from_s, wish.until_s), with_unpaid=wish.with_unpaid)) as lines:
+        return "".join(lines).encode()

@@ -126,7 +126,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     """
     funds = convert(holdings.balance(wallet), payloads.Funds, from_attributes=True)
     fresh = holdings.freshness(wallet)
-    history = holdings.history(wallet) if limit else History((), (), frozenset(), {})
+    history = holdings.history(wallet, limit) if limit else History((), (), frozenset(), {})
     notes = lockup_notes(wallet) if limit else {}
 
     def label(entry: HistoryEntry) -> str:
@@ -138,9 +138,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
         title = payment_title(wallet.ledger, bytes.fromhex(entry.payment))
         return ": ".join(filter(None, (f"{entry.payees} payees", title))) if entry.payees > 1 else title
 
-    entries = tuple(
-        _transaction(entry, history, label(entry)) for entry in islice(reversed(history.entries), limit)
-    )
+    entries = tuple(_transaction(entry, history, label(entry)) for entry in reversed(history.entries))
     return payloads.Overview(
         funds,
         height=fresh.height or 0,
@@ -148,7 +146,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
         trouble=short(fresh.trouble),
         payments=_fitting(_outside_history(wallet, limit), device),
         history=entries,
-        left_out=len(history.entries) - len(entries),
+        left_out=max(0, wallet.book.history_length() - limit) if limit else 0,
         synced_s=fresh.synced_time or 0,
         unfinished=tuple(
             payloads.UnfinishedShown(entry.txid, entry.state, short(history.summaries[entry.txid]))

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from assent._client.books.export import Period, period_of
-from assent.ui.history import Direction
+from assent.ui.entries import Direction
 from cluster.errors import UsageError
 from cluster.features.phone.device.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct
 from cluster.protocol.requests.wallet_payloads import Blocks

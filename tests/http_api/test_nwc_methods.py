@@ -23,7 +23,7 @@ from assent._client.tokens.connections import AppLimits, Connections, create_con
 from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http.nwc import paying, transactions
 from assent.http.nwc.methods import Methods
-from assent.ui.history import entries_of
+from assent.ui.entries import entries_of
 from cluster.errors import StateError
 from cluster.process.party import opened
 from cluster.protocol.records.payments import ChannelResultRecord

@@ -29,7 +29,7 @@ from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore
 from assent.http.invoice_intake import InvoiceIntake
 from assent.phone.lightning import answer_dashboard
-from assent.ui.history import entries_of
+from assent.ui.entries import entries_of
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.process.party import opened, unseal_seed

@@ -14,7 +14,9 @@ from worlds.waiting import PATIENCE_S
 
 from assent._client.books.cells import csv_line, escape
 from assent._client.books.export import COLUMNS, Period
-from assent.ui.history import PAGE, History, balance_points, entries_of, export_books
+from assent.ui.entries import entries_of
+from assent.ui.history import PAGE, History, export_books
+from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
 
@@ -36,9 +38,15 @@ def books(*rows):
     return "\ufeff" + "".join(lines)
 
 
+def balance_points(entries, from_s, now_s):
+    return Timeline().continued(0, reversed(entries)).balance_points(from_s, now_s)
+
+
 class FirstDevice:
+    """Ignores a cursor and sends the whole export, as release 14 does."""
+
     def __init__(self, text, digest=None):
-        self.file, self.calls = text.encode(), 0
+        self.file, self.calls = text if isinstance(text, bytes) else text.encode(), 0
         self.digest = digest or hashlib.sha256(self.file).digest()
 
     def call(self, name, wish, owner=None):

@@ -11,7 +11,7 @@ from handset.browser import Browser, missing
 from handset.channels import CHANNELS, channels
 from msgspec import to_builtins
 
-from assent.ui.history import Entry
+from assent.ui.entries import Entry
 from assent.ui.server import DashboardServer, page_files
 
 pytestmark = [

@@ -12,10 +12,12 @@ from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, COINS_SATS
 from worlds.homely import PASS
+from worlds.kept_books import KeptBooks
 from worlds.paper_chain import PaperChain
 
 from assent._client.books.export import Period
-from assent.ui.history import History, _Loaded, entries_of
+from assent.ui.entries import entries_of
+from assent.ui.timeline import Timeline
 from chain.source import ChainTx
 from cluster.features.channels.protocol.requests import Phase
 from lightning.bolt3.tx import Input, Output, Tx
@@ -52,8 +54,8 @@ def check_books(text, balance, history, coins_sats, channels_msat, tally):
     assert 1000 * sum(entry["sats"] for entry in listed if not entry["channel_kind"]) == tally["deposit"]
     gift_msat = sum(1000 * int(row["sats"]) for row in rows_of(text) if row["kind"] == "overpaid")
     assert sum(it["overpaid_msat"] for it in history.get("lightning", ())) + gift_msat == tally["overpaid"]
-    page = History(None, {"": _Loaded(entries_of(text), 0, float("inf"))}).page("", 0, "", "", Period(), 0)
-    assert (1000 * page["received_sats"], page["sent_sats"]) == (tally["deposit"] + gift_msat, 0)
+    _, totals = Timeline().continued(0, reversed(entries_of(text))).matching("", "", Period())
+    assert (1000 * totals.received_sats, totals.sent_sats) == (tally["deposit"] + gift_msat, 0)
 
 
 class _Backend(PaperChain):
@@ -97,6 +99,7 @@ class Story:
         self.purse.node = _Backend(cluster)
         self.tally = Counter(deposit=1000 * sum(COINS_SATS), push=300_000_000)
         self.others = {}
+        self.dashboard = KeptBooks()
         cluster.shown = self._shown
 
     def _shown(self, to=HOST):
@@ -136,6 +139,7 @@ class Story:
         shown = [self.purse(command, *CHANNELS) for command in ("balance", "history")]
         text = self.purse.printed("export", *CHANNELS)
         check_books(text, *shown, self.cluster.balance_sats(), channels_msat, self.tally)
+        self.dashboard.check_client("channels")
 
     def mine(self, blocks=1):
         self.cluster.mine(blocks)

@@ -16,11 +16,11 @@ from assent._client.payment_state.forwards import all_forwards, pending_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Status
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.channel_accounts import AccountStage
+from cluster.protocol.records.channel_accounts import AccountStage, ForwardRecord
 from cluster.protocol.records.payments import AttemptRecord, InvoicePaidRecord, PaymentKind, PaymentRecord
 from policy.profile.wording import msats
 
-__all__ = ["TITLES", "ChannelRows", "Transfer"]
+__all__ = ["TITLES", "ChannelRows", "Transfer", "forward_row", "pending_forward_rows"]
 
 TITLES: dict[str, str] = {
     RowKind.CHANNEL_OPEN: "moved into a channel",
@@ -73,19 +73,30 @@ class ChannelRows:
 
     def changes(self) -> list[Row]:
         """Return the pushes and the results of forwards and closes, oldest first."""
-        rows = (row for position in self._positions.channels for row in _changes(position))
-        return sorted((*rows, *_forwards(self._book)), key=lambda row: row.time_s or 0)
+        forwards = map(forward_row, all_forwards(self._book))
+        rows = (*self.pushes_and_closes(), *forwards, *pending_forward_rows(self._book))
+        return sorted(rows, key=lambda row: row.time_s or 0)
+
+    def pushes_and_closes(self) -> list[Row]:
+        """Return the pushes and the results of closes, by channel."""
+        return [row for position in self._positions.channels for row in _changes(position)]
 
     def unexplained(self, entries: Iterable[LightningEntry]) -> list[Row]:
         """Return a row for what the channels hold beyond the transfers, changes and `entries`, unless that is 0."""
+        return self.unexplained_by((entry.time, entry.change_msat) for entry in entries)
+
+    def unexplained_by(self, entries: Iterable[tuple[int, int]]) -> list[Row]:
+        """Return `unexplained` for entries of which only the Unix time and `change_msat` are given."""
         if (funds := self._positions.funds()) is None:
             return []
         missing_msat = funds.total_msat + 1000 * sum(transfer.sats for transfer in self.transfers.values())
-        missing_msat -= sum(row.channel_change_msat for row in self.changes())
-        for entry in entries:
-            if not missing_msat and entry.time >= funds.as_of_ms // 1000:
+        missing_msat -= sum(row.channel_change_msat for row in self.pushes_and_closes())
+        missing_msat -= self._book.scalar("SELECT coalesce(sum(msat), 0) FROM forward")
+        missing_msat -= pending_forwards(self._book)[0]
+        for time_s, change_msat in entries:
+            if not missing_msat and time_s >= funds.as_of_ms // 1000:
                 return []  # all is explained, and the other entries are newer than the channels' figures
-            missing_msat -= entry.msat + entry.overpaid_msat - (entry.fee_msat or 0)
+            missing_msat -= change_msat
         if missing_msat and any(
             it.account.stage is not AccountStage.RESOLVED for it in self._positions.channels
         ):
@@ -113,14 +124,18 @@ class ChannelRows:
                     )
 
 
-def _forwards(book: WalletDb) -> Iterator[Row]:
-    for forward in all_forwards(book):
-        msat = forward.received_msat - forward.sent_msat
-        kind = RowKind.FORWARD_LOSS if msat < 0 else RowKind.FORWARD_FEE
-        note = f"{msats(forward.sent_msat)} out; {msats(forward.received_msat)} in from {forward.incoming.hex()[:12]}"
-        yield replace(
-            _row(kind, forward.at_ms // 1000, forward.outgoing.hex(), msat), id=forward.id.hex(), note=note
-        )
+def forward_row(forward: ForwardRecord) -> Row:
+    """Return the row of what a forward has earned or lost."""
+    msat = forward.received_msat - forward.sent_msat
+    kind = RowKind.FORWARD_LOSS if msat < 0 else RowKind.FORWARD_FEE
+    note = f"{msats(forward.sent_msat)} out; {msats(forward.received_msat)} in from {forward.incoming.hex()[:12]}"
+    return replace(
+        _row(kind, forward.at_ms // 1000, forward.outgoing.hex(), msat), id=forward.id.hex(), note=note
+    )
+
+
+def pending_forward_rows(book: WalletDb) -> Iterator[Row]:
+    """Yield the row of the forwards that are not booked yet, if there are any."""
     msat, time_s = pending_forwards(book)
     if msat:
         yield replace(_row(RowKind.FORWARD_PENDING, time_s, "", msat), status=RowStatus.UNCONFIRMED)

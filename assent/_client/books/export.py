@@ -26,9 +26,11 @@ __all__ = [
     "COLUMNS",
     "Exported",
     "Period",
+    "cells_of",
     "check_target",
     "csv_lines",
     "period_of",
+    "require_complete",
     "write_csv",
 ]
 
@@ -76,7 +78,7 @@ def csv_lines(
         ChainError: `never-synced` or `scan-unfinished`, before any line.
     """
     log = EventLog(wallet.book)
-    _require_complete(wallet, log)
+    require_complete(wallet, log)
     return _lines(wallet, log, period, with_unpaid=with_unpaid)
 
 
@@ -112,17 +114,17 @@ def _lines(
 ) -> Generator[str, None, None]:
     index_signers(wallet.ledger)
     with wallet.book.reading():
-        _require_complete(wallet, log)
+        require_complete(wallet, log)
         columns = COLUMNS + (CHANNEL_COLUMNS if is_channel_wallet(wallet.known.wallet.charter) else ())
         yield _BYTE_ORDER_MARK + csv_line(columns)
         balance_sats = channels_msat = 0
         for row in journal(wallet, period, with_unpaid=with_unpaid):
             balance_sats += row.change_sats
             channels_msat += row.channel_change_msat
-            yield csv_line(_cells(row, balance_sats, channels_msat)[: len(columns)])
+            yield csv_line(cells_of(row, balance_sats, channels_msat)[: len(columns)])
 
 
-def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
+def require_complete(wallet: SyncedWallet, log: EventLog) -> None:
     """Raise ChainError unless the books have all that the event log leaves out, so that a reader can catch up."""
     reported = log.epoch.height
     if wallet.ledger.synced_s is None or (wallet.ledger.party is not None and reported is None):
@@ -138,7 +140,8 @@ def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
         )
 
 
-def _cells(row: Row, balance_sats: int, channels_msat: int) -> tuple[str, ...]:
+def cells_of(row: Row, balance_sats: int, channels_msat: int) -> tuple[str, ...]:
+    """Return the cells of a row for all columns, given the balances after it."""
     return (
         "" if row.time_s is None else time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(row.time_s)),
         escape(row.id),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from heapq import merge
 
@@ -14,7 +14,7 @@ from assent._client.state import SyncedWallet
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["Period", "journal"]
+__all__ = ["Period", "block_rows", "journal", "payment_rows", "reverted_rows", "unconfirmed_rows"]
 
 _PAGE = 500
 
@@ -31,12 +31,10 @@ ORDER BY txid, vout LIMIT ?
 """
 
 _PAID_UNSEEN = """
-SELECT number, id FROM payment_record p WHERE number > ? AND is_paid AND settled IS NOT NULL
+is_paid AND settled IS NOT NULL
     AND NOT EXISTS (SELECT 1 FROM payment_attempt CROSS JOIN tx USING (txid) WHERE payment = p.id AND height >= 0)
-ORDER BY number LIMIT ?
 """
-
-_NOT_PAID = "SELECT number, id FROM payment_record WHERE number > ? AND NOT is_paid ORDER BY number LIMIT ?"
+_NOT_PAID = "NOT is_paid"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +51,9 @@ class Period:
         )
 
 
+_ALWAYS = Period()
+
+
 def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Iterator[Row]:
     """Yield the rows of a period. If it has a start, the first row is the balance before it.
 
@@ -67,7 +68,41 @@ def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Itera
         yield Row(kind=RowKind.OPENING, time_s=period.from_s, sats=sats, channel_msat=msat or None)
     yield from _moved(wallet, maker, channels, period)
     if with_unpaid:
-        yield from _unpaid(wallet, maker, period)
+        for page in _pages(wallet.book, _NOT_PAID):
+            for rows in _unpaid(wallet, maker, page, period).values():
+                yield from rows
+
+
+def block_rows(wallet: SyncedWallet, maker: RowMaker, height: int) -> Iterator[Row]:
+    """Return the rows of the transactions in one block."""
+    return _rows(maker, _transactions(wallet.book, "height = ?", height), _ALWAYS)
+
+
+def unconfirmed_rows(wallet: SyncedWallet, maker: RowMaker, period: Period = _ALWAYS) -> Iterator[Row]:
+    """Yield the rows that count and have no known block."""
+    yield from _rows(maker, _transactions(wallet.book, "height IS NULL AND txid NOT IN uncounted"), period)
+    if period.has(wallet.ledger.synced_s or 0):  # all that is known is that they were spent by then
+        yield from (maker.of_unlisted(txid, vout) for txid, vout in _unlisted(wallet.book))
+
+
+def reverted_rows(wallet: SyncedWallet, maker: RowMaker, period: Period = _ALWAYS) -> Iterator[Row]:
+    """Yield the rows of the deposits that a reorg took back."""
+    for tx in _transactions(wallet.book, "height IS NULL AND reverted"):
+        if period.has(tx.time_s):
+            yield from maker.of_reverted(tx)
+
+
+def payment_rows(
+    wallet: SyncedWallet, maker: RowMaker, numbers: Collection[int]
+) -> Iterator[tuple[int, Iterable[Row], Iterable[Row]]]:
+    """Yield each payment's number, its rows if it was paid in a pruned block, and its rows if it is unpaid."""
+    query = f"SELECT number, id, {_PAID_UNSEEN}, {_NOT_PAID} FROM payment_record p WHERE number = ?"  # noqa: S608
+    payments = [row for number in numbers for row in wallet.book.rows(query, number)]
+    unpaid_ids = [payment_id for _, payment_id, _, is_unpaid in payments if is_unpaid]
+    unpaid = _unpaid(wallet, maker, unpaid_ids, _ALWAYS)
+    for number, payment_id, is_unseen, _ in payments:
+        pruned = _paid_in_pruned_blocks(wallet, [payment_id] if is_unseen else [])
+        yield number, _rows(maker, pruned, _ALWAYS), unpaid.get(payment_id, ())
 
 
 def _moved(
@@ -89,21 +124,15 @@ def _time_s(row: Row) -> int:
 
 
 def _movements(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[Row]:
-    book = wallet.book
+    for page in _pages(wallet.book, _PAID_UNSEEN):
+        yield from _rows(maker, _paid_in_pruned_blocks(wallet, page), period)
+    yield from _rows(maker, _confirmed(wallet.book), period)
+    yield from unconfirmed_rows(wallet, maker, period)
+    yield from reverted_rows(wallet, maker, period)
 
-    def among(transactions: Iterator[StoredTx]) -> Iterator[StoredTx]:
-        return (tx for tx in transactions if period.has(tx.time_s))
 
-    for tx in among(_paid_in_pruned_blocks(wallet)):
-        yield from maker.of_transaction(tx)
-    for tx in among(_confirmed(book)):
-        yield from maker.of_transaction(tx)
-    for tx in among(_transactions(book, "height IS NULL AND txid NOT IN uncounted")):
-        yield from maker.of_transaction(tx)
-    if period.has(wallet.ledger.synced_s or 0):  # all that is known is that they were spent by then
-        yield from (maker.of_unlisted(txid, vout) for txid, vout in _unlisted(book))
-    for tx in among(_transactions(book, "height IS NULL AND reverted")):
-        yield from maker.of_reverted(tx)
+def _rows(maker: RowMaker, transactions: Iterable[StoredTx], period: Period) -> Iterator[Row]:
+    return (row for tx in transactions if period.has(tx.time_s) for row in maker.of_transaction(tx))
 
 
 def _transactions(book: WalletDb, condition: str, *values: object) -> Iterator[StoredTx]:
@@ -123,29 +152,34 @@ def _unlisted(book: WalletDb) -> Iterator[tuple[bytes, int]]:
         last = page[-1]
 
 
-def _pages(book: WalletDb, query: str) -> Iterator[list[bytes]]:
-    """Yield the ids of the payments that a query selects, oldest first."""
+def _pages(book: WalletDb, condition: str) -> Iterator[list[bytes]]:
+    """Yield the ids of the payments that meet a condition, oldest first."""
+    query = (
+        f"SELECT number, id FROM payment_record p WHERE number > ? AND {condition} ORDER BY number LIMIT ?"  # noqa: S608
+    )
     number = 0
     while page := book.rows(query, number, _PAGE):
         yield [payment_id for _, payment_id in page]
         number = page[-1][0]
 
 
-def _paid_in_pruned_blocks(wallet: SyncedWallet) -> Iterator[StoredTx]:
+def _paid_in_pruned_blocks(wallet: SyncedWallet, payment_ids: list[bytes]) -> Iterator[StoredTx]:
     """Yield the transactions that only the record log knows, because the database was rebuilt from a pruned backend."""
-    for page in _pages(wallet.book, _PAID_UNSEEN):
-        for payment in filter(None, map(wallet.ledger.index.load, page)):
-            settled = payment.settled
-            if settled is not None and wallet.book.raw(settled.txid) is None:
-                yield StoredTx(settled.txid, settled.height, payment.record.at_ms // 1000, None, 0, 1)
+    for payment in filter(None, map(wallet.ledger.index.load, payment_ids)):
+        settled = payment.settled
+        if settled is not None and wallet.book.raw(settled.txid) is None:
+            yield StoredTx(settled.txid, settled.height, payment.record.at_ms // 1000, None, 0, 1)
 
 
-def _unpaid(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[Row]:
+def _unpaid(
+    wallet: SyncedWallet, maker: RowMaker, payment_ids: list[bytes], period: Period
+) -> dict[bytes, list[Row]]:
     counted = "SELECT 1 FROM tx WHERE txid = ? AND (height IS NOT NULL OR txid NOT IN uncounted)"
-    for page in _pages(wallet.book, _NOT_PAID):
-        state = wallet.ledger.state_of(*page)
-        for payment in map(state.payments.__getitem__, page):
-            is_listed = any(wallet.book.rows(counted, attempt.txid) for attempt in payment.paying)
-            is_listed |= payment.channel is not None and payment.channel.is_unproven
-            if not is_listed and not payment.members and period.has(payment.record.at_ms // 1000):
-                yield from maker.of_unpaid(payment, state.status(payment), state.paying_txid(payment))
+    state = wallet.ledger.state_of(*payment_ids)
+    rows = {}
+    for payment in map(state.payments.__getitem__, payment_ids):
+        is_listed = any(wallet.book.rows(counted, attempt.txid) for attempt in payment.paying)
+        is_listed |= payment.channel is not None and payment.channel.is_unproven
+        if not is_listed and not payment.members and period.has(payment.record.at_ms // 1000):
+            rows[payment.id] = maker.of_unpaid(payment, state.status(payment), state.paying_txid(payment))
+    return rows

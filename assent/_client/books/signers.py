@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import reading_records
 from cluster.io.walletdb.database import WalletDb
@@ -32,11 +34,14 @@ _PAGE = 2_000
 """The most records that are read while the client's lock is held."""
 
 
-def index_signers(ledger: Ledger) -> None:
-    """Index the signatures that the record log has gained. Call this outside `reading` and `writing`."""
+def index_signers(ledger: Ledger, most_pages: int = sys.maxsize) -> bool:
+    """Index the signatures that the record log has gained, and return False if `most_pages` did not hold them all.
+
+    Call this outside `reading` and `writing`.
+    """
     ledger.book.lay_out(_TABLES)
-    while ledger.party is not None and not _index_page(ledger, ledger.party):
-        pass
+    party = ledger.party
+    return party is None or any(_index_page(ledger, party) for _ in range(most_pages))
 
 
 def signers_of(book: WalletDb, txid: bytes) -> list[int]:

@@ -59,7 +59,7 @@ class RowMaker:
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         self._tip, party = wallet.book.height, wallet.ledger.party
         first = wallet.known.wallet.first_charter
-        self._names = {} if party is None else signer_names(first, party.need_roster(), party.board)
+        self.names = {} if party is None else signer_names(first, party.need_roster(), party.board)
 
     def of_transaction(self, tx: StoredTx) -> list[Row]:
         """Return the rows of a transaction that the balance counts, or that a pruned backend could not show."""
@@ -232,7 +232,7 @@ class RowMaker:
 
     def _approvers(self, attempt: Attempt) -> tuple[str, ...]:
         """Return those who signed, and then the people who approved."""
-        signers = (self._names[i] for i in signers_of(self._book, attempt.txid) if i in self._names)
+        signers = (self.names[i] for i in signers_of(self._book, attempt.txid) if i in self.names)
         people = (said.node for said in attempt.verdicts if said.approver and said.decision == "approve")
         return (*signers, *people)
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.loop_outs import all_loops
+from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.sources import source_name
 from cluster.protocol.messages.codec import decode
@@ -21,12 +21,13 @@ __all__ = [
     "Movement",
     "lightning_history",
     "movements",
+    "numbered_movements",
 ]
 
-_MOVED = """
-SELECT moved_ms, payment, NULL, NULL FROM channel_payment WHERE moved_ms IS NOT NULL
-UNION ALL SELECT moved_ms, NULL, body, paid FROM own_invoice WHERE moved_ms IS NOT NULL ORDER BY 1
-"""
+_SENT = "SELECT moved_ms, number, payment, NULL, NULL FROM channel_payment WHERE moved_ms IS NOT NULL"
+_RECEIVED = (
+    "SELECT moved_ms, (1 << 40) + number, NULL, body, paid FROM own_invoice WHERE moved_ms IS NOT NULL"
+)
 
 
 class LightningEntry(Struct, frozen=True):
@@ -55,6 +56,11 @@ class LightningEntry(Struct, frozen=True):
     is_note_unverified: bool = False
     is_loop_out: bool = False
 
+    @property
+    def change_msat(self) -> int:
+        """The entry's effect on what is ours in channels."""
+        return self.msat + self.overpaid_msat - (self.fee_msat or 0)
+
 
 class Movement(NamedTuple):
     """An entry of the history, with its payment if the money went out."""
@@ -69,13 +75,28 @@ def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:
 
 
 def movements(ledger: Ledger) -> Iterator[Movement]:
-    """Yield the payments and the paid invoices, oldest first."""
-    loops = {loop.payment: loop for loop in all_loops(ledger.book)}
-    for moved_ms, payment_id, invoice, paid in ledger.book.rows(_MOVED):
+    """Return the payments and the paid invoices, oldest first."""
+    rows = ledger.book.rows(f"{_SENT} UNION ALL {_RECEIVED} ORDER BY 1, 2")
+    return (movement for _, _, movement in _loaded(ledger, rows))
+
+
+def numbered_movements(
+    ledger: Ledger, payments: Iterable[int], invoices: Iterable[int]
+) -> Iterator[tuple[int, int, Movement]]:
+    """Return the movements of the payments and invoices with these numbers, each after its Unix ms and own number."""
+    for query, numbers in ((_SENT, payments), (_RECEIVED, invoices)):
+        rows = (row for number in numbers for row in ledger.book.rows(f"{query} AND number = ?", number))
+        yield from _loaded(ledger, rows)
+
+
+def _loaded(ledger: Ledger, rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[int, int, Movement]]:
+    for moved_ms, number, payment_id, invoice, paid in rows:
         if payment_id is None:
-            yield Movement(_received(decode(invoice, InvoiceRecord), decode(paid, InvoicePaidRecord)), None)
+            entry = _received(decode(invoice, InvoiceRecord), decode(paid, InvoicePaidRecord))
+            yield moved_ms, number, Movement(entry, None)
         elif (payment := ledger.index.load(payment_id)) is not None:
-            yield Movement(_sent(payment, moved_ms, loops.get(payment_id)), payment)
+            entry = _sent(payment, moved_ms, loop_of(ledger.book, payment_id))
+            yield moved_ms, number, Movement(entry, payment)
 
 
 def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:

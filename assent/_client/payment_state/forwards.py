@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec import msgpack
@@ -10,7 +10,14 @@ from msgspec import msgpack
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.channel_accounts import ForwardRecord
 
-__all__ = ["ForwardTotals", "all_forwards", "forward_totals", "pending_forwards", "unreported_forwards"]
+__all__ = [
+    "ForwardTotals",
+    "all_forwards",
+    "forward_totals",
+    "numbered_forwards",
+    "pending_forwards",
+    "unreported_forwards",
+]
 
 _RECORD = msgpack.Decoder(ForwardRecord)
 
@@ -27,6 +34,13 @@ class ForwardTotals(NamedTuple):
 def all_forwards(book: WalletDb) -> Iterator[ForwardRecord]:
     """Yield the forwards in the order in which they were booked."""
     return (_RECORD.decode(body) for (body,) in book.rows("SELECT body FROM forward ORDER BY number"))
+
+
+def numbered_forwards(book: WalletDb, numbers: Iterable[int]) -> Iterator[tuple[int, ForwardRecord]]:
+    """Yield the forwards with these numbers."""
+    for number in numbers:
+        for (body,) in book.rows("SELECT body FROM forward WHERE number = ?", number):
+            yield number, _RECORD.decode(body)
 
 
 def unreported_forwards(book: WalletDb, most: int) -> list[ForwardRecord]:

@@ -24,12 +24,13 @@ __all__ = [
     "payment_label",
     "payment_title",
     "standing_labels",
+    "transaction_label",
     "transaction_labels",
 ]
 
 _SIBLINGS = """
 SELECT other.shown_txid FROM payment_attempt named JOIN payment_attempt other USING (payment)
-WHERE named.shown_txid = ?
+WHERE named.shown_txid = ? ORDER BY other.number
 """
 
 _PAYMENT_LABELS = """
@@ -78,6 +79,12 @@ def payment_title(ledger: Ledger, payment_id: bytes) -> str:
             ", ".join(dict.fromkeys(output.name for output in record.outputs if output.name)) or record.note
         )
     return ""
+
+
+def transaction_label(ledger: Ledger, txid: str) -> str:
+    """Return what `transaction_labels` has for one txid, or ""."""
+    newest_first = reversed(attempt_txids(ledger, txid))
+    return next(filter(None, (ledger.labels.get("tx", sibling) for sibling in newest_first)), "")
 
 
 def transaction_labels(ledger: Ledger, labels: Labels) -> dict[str, str]:

@@ -266,19 +266,31 @@ class WalletDb(SqliteFile):
         """
         return {txid for (txid,) in self.rows("SELECT txid FROM tx WHERE height IS NULL AND reverted")}
 
-    def history(self) -> list[HistoryEntry]:
-        """Return all transactions that were not replaced, and reverted deposits; oldest first, unconfirmed last."""
-        rows = self._db.execute(
+    def history(self, newest: int | None = None) -> list[HistoryEntry]:
+        """Return the transactions that were not replaced, and reverted deposits; oldest first, unconfirmed last.
+
+        `newest` is above 0, and leaves out all but that many.
+        """
+        rows = self.rows(
             "SELECT t.txid, coalesce(t.height, 0), t.at_s,"
             " (SELECT coalesce(sum(sats), 0) FROM coin WHERE txid = t.txid),"
             " (SELECT coalesce(sum(c.sats), 0) FROM spend s JOIN coin c ON c.txid = s.txid AND c.vout = s.vout"
             "  WHERE s.by = t.txid), t.fee, t.reverted"
-            " FROM tx t WHERE t.reverted OR t.txid NOT IN dead ORDER BY t.height IS NULL, t.height, t.at_s, t.txid"
+            " FROM tx t WHERE (t.reverted OR t.txid NOT IN dead) AND t.txid IN"
+            " (SELECT txid FROM tx WHERE height IS NULL UNION ALL SELECT txid FROM tx WHERE height >="
+            "  (SELECT min(height) FROM (SELECT height FROM tx ORDER BY height DESC LIMIT ?)))"
+            " ORDER BY t.height IS NULL, t.height, t.at_s, t.txid",
+            newest or -1,
         )
         return [
             HistoryEntry(txid, received - spent, fee, height, at_s, bool(reverted))
-            for txid, height, at_s, received, spent, fee, reverted in rows
+            for txid, height, at_s, received, spent, fee, reverted in rows[-(newest or 0) :]
         ]
+
+    def history_length(self) -> int:
+        """Return the number of entries in the whole `history`."""
+        replaced = "SELECT count(*) FROM dead CROSS JOIN tx USING (txid) WHERE NOT reverted"
+        return self.scalar("SELECT count(*) FROM tx") - self.scalar(replaced)
 
     def own_unconfirmed(self) -> list[ChainTx]:
         """Return the unconfirmed transactions that spend this wallet's coins and were not replaced."""

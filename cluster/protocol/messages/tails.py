@@ -125,6 +125,10 @@ TOKEN_APP: Field[tuple[bytes, int, int]] = Field(206, "TokenRecord", "app", tupl
 PAYMENT_LENT = Field(215, "PaymentBooked", "lent", bool)
 """Marks a loop out that counts against `channels.loop_out`, and against no budget."""
 
+BOOKS_CURSOR = Field(241, "GetBooks", "cursor", bytes)
+BOOKS_PAGED = Field(243, "BooksPart", "is_paged", bool)
+"""A cursor, which is empty at first, asks for a `BooksPage` in place of the CSV. The flag says that the file is one."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -148,6 +152,8 @@ FIELDS: tuple[Field[Any], ...] = (
     INVOICE_ROUTE,
     TOKEN_APP,
     PAYMENT_LENT,
+    BOOKS_CURSOR,
+    BOOKS_PAGED,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

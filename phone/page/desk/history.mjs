@@ -29,14 +29,13 @@ function results(app, found, turn) {
   ];
 }
 
-// Fetch the wallet's news for as long as `list` is shown, and call `changed` if there are any.
+// Fetch the wallet's news for as long as `list` is shown, and call `changed` if there are any, until it succeeds.
 async function follow(app, list, changed) {
   let drawn;
   do {
     try {
       const { stamp } = await app.phone.act("holdings", { wallet: app.wallet, fresh: true });
-      if (stamp !== drawn && list.isConnected) await changed();
-      drawn = stamp;
+      if (stamp !== drawn && list.isConnected && (await changed())) drawn = stamp;
     } catch (error) {
       if (list.isConnected) fault(`${t("history.old")} ${error.message}`);
     }
@@ -59,8 +58,10 @@ export async function history(app) {
     try {
       const found = await fetchPage();
       if (look === looks) draw(found);
+      return true;
     } catch (error) {
       showFailure(error);
+      return false;
     }
   }
   function changed({ target: { id, value } }) {
@@ -69,8 +70,10 @@ export async function history(app) {
     timer = setTimeout(update, 150);
   }
   if (asked.first > asked.last && asked.last) asked.last = "";
-  const found = await fetchPage();
-  draw(found);
+  await fetchPage().then(draw, (error) => {
+    if (error.code !== "service-busy") throw error;
+    count.textContent = t("desk.chart.loading"); // a long history is still being read, and `follow` asks again
+  });
   follow(app, list, () => update({ skip: asked.skip }));
   return {
     title: t("desk.nav.history"),

@@ -1,0 +1,129 @@
+"""Gives a dashboard the rows of the books that have changed, in pages that each take little time."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from msgspec import DecodeError, msgpack
+from msgspec.structs import replace
+
+from assent._client.books import journal
+from assent._client.books.cells import csv_line
+from assent._client.books.change_log import Changes, Cursor, Item, add_open_payments, changes_after, start_log
+from assent._client.books.channel_rows import ChannelRows, forward_row, pending_forward_rows
+from assent._client.books.export import CHANNEL_COLUMNS, COLUMNS, cells_of, require_complete
+from assent._client.books.rows import Row
+from assent._client.books.signers import index_signers
+from assent._client.books.transactions import RowMaker
+from assent._client.payment_state.channel_history import numbered_movements
+from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.forwards import numbered_forwards
+from assent._client.payment_state.ledger import Ledger
+from assent._client.state import SyncedWallet
+from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+
+__all__ = ["BooksPages"]
+
+_SIGNER_PAGES = 10
+
+
+@dataclass(slots=True)
+class _LightningAmounts:
+    """The time and amount of each payment and paid invoice of a channel wallet, for the row that depends on all."""
+
+    cursor: Cursor | None = None
+    by_number: dict[int, tuple[int, int, int]] = field(default_factory=dict)
+
+    def advance(self, ledger: Ledger) -> bool:
+        """Read some changes, and return True if they were the last."""
+        changes = changes_after(ledger.book, self.cursor, b"")
+        if changes.is_first:
+            self.by_number.clear()
+        moved = numbered_movements(ledger, changes.items[Item.PAYMENT], changes.items[Item.INVOICE])
+        for at_ms, number, movement in moved:
+            self.by_number[number] = at_ms, number, movement.entry.change_msat
+        self.cursor = changes.cursor
+        return not changes.has_more
+
+    def oldest_first(self) -> Iterator[tuple[int, int]]:
+        return ((at_ms // 1000, msat) for at_ms, _, msat in sorted(self.by_number.values()))
+
+
+@dataclass(slots=True)
+class BooksPages:
+    """Makes the pages of any wallet, for any number of readers. Only one thread at a time may use it."""
+
+    _amounts: dict[bytes, _LightningAmounts] = field(default_factory=dict)
+
+    def after(self, wallet: SyncedWallet, cursor: bytes) -> BooksPage:
+        """Return the next page, or the first if `cursor` is unknown. Raise ChainError if the books are incomplete."""
+        log = EventLog(wallet.book)
+        require_complete(wallet, log)
+        if not index_signers(wallet.ledger, _SIGNER_PAGES):
+            return BooksPage(b"", is_first=True, has_more=True)
+        start_log(wallet.book)
+        with wallet.book.reading():
+            require_complete(wallet, log)
+            return self._page(wallet, _decoded(cursor))
+
+    def _page(self, wallet: SyncedWallet, cursor: Cursor | None) -> BooksPage:
+        channels = ChannelRows(wallet.ledger) if is_channel_wallet(wallet.known.wallet.charter) else None
+        transfers = {} if channels is None else channels.transfers
+        maker = RowMaker(wallet, transfers)
+        context = hashlib.sha256(msgpack.encode((maker.names, sorted(transfers.items())))).digest()
+        changes = changes_after(wallet.book, cursor, context)
+        groups: list[RowGroup] = []
+        if channels is not None:
+            amounts = self._amounts.setdefault(wallet.ledger.wallet_id, _LightningAmounts())
+            changes.has_more |= not amounts.advance(wallet.ledger)
+            groups += _channel_groups(wallet, maker, changes)
+            if not changes.has_more:
+                groups += _channel_states(wallet, channels, amounts)
+        if not changes.has_more:
+            add_open_payments(wallet.book, changes)
+            groups.append(_group(Section.UNCONFIRMED, 0, journal.unconfirmed_rows(wallet, maker)))
+            groups.append(_group(Section.REVERTED, 0, journal.reverted_rows(wallet, maker)))
+        groups += _chain_groups(wallet, maker, changes)
+        header = csv_line(COLUMNS + CHANNEL_COLUMNS)
+        return BooksPage(
+            msgpack.encode(changes.cursor), changes.is_first, changes.has_more, header, tuple(groups)
+        )
+
+
+def _decoded(cursor: bytes) -> Cursor | None:
+    try:
+        return msgpack.decode(cursor, type=Cursor)
+    except (DecodeError, RecursionError):
+        return None
+
+
+def _chain_groups(wallet: SyncedWallet, maker: RowMaker, changes: Changes) -> Iterator[RowGroup]:
+    for height in changes.items[Item.BLOCK]:
+        yield _group(Section.BLOCK, height, journal.block_rows(wallet, maker, height))
+    for number, pruned, unpaid in journal.payment_rows(wallet, maker, changes.items[Item.PAYMENT]):
+        yield _group(Section.PRUNED, number, pruned)
+        yield _group(Section.UNPAID, number, unpaid)
+
+
+def _channel_groups(wallet: SyncedWallet, maker: RowMaker, changes: Changes) -> Iterator[RowGroup]:
+    items = changes.items
+    for at_ms, number, moved in numbered_movements(wallet.ledger, items[Item.PAYMENT], items[Item.INVOICE]):
+        yield _group(Section.LIGHTNING, number, maker.of_channels(moved), at_ms)
+    for number, forward in numbered_forwards(wallet.book, items[Item.FORWARD]):
+        yield _group(Section.FORWARD, number, [forward_row(forward)])
+
+
+def _channel_states(
+    wallet: SyncedWallet, channels: ChannelRows, amounts: _LightningAmounts
+) -> Iterator[RowGroup]:
+    yield _group(Section.CHANNELS, 0, channels.pushes_and_closes())
+    yield _group(Section.PENDING_FORWARDS, 0, pending_forward_rows(wallet.book))
+    yield _group(Section.UNEXPLAINED, 0, channels.unexplained_by(amounts.oldest_first()))
+
+
+def _group(section: Section, number: int, rows: Iterable[Row], at_ms: int = 0) -> RowGroup:
+    lines = (csv_line(cells_of(replace(row, confirmations=None), 0, 0)) for row in rows)
+    return RowGroup(section, number, "".join(lines), at_ms)

@@ -1,0 +1,183 @@
+"""The rows of the books as the dashboard shows them: parsed with distrust, and searched."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import Literal
+
+from msgspec import Struct
+
+from assent._client.books.export import Period
+from assent._client.books.rows import RowKind
+from cluster.errors import PeerError
+from cluster.protocol.requests.wallet_payloads import (
+    MAX_SATS,
+)
+
+__all__ = [
+    "MAX_BOOKS_BYTES",
+    "Direction",
+    "Entry",
+    "check_amounts",
+    "entries_of",
+    "malformed",
+    "moved_sats",
+    "parse_entries",
+    "search",
+]
+
+Direction = Literal["", "in", "out", "unpaid"]
+
+MAX_BOOKS_BYTES = 128 * 1024 * 1024
+
+_MOST_MOVED_SATS = 2**53
+"""The largest sum that the page can show exactly."""
+
+_TRANSFERS = frozenset({RowKind.CHANNEL_OPEN, RowKind.CHANNEL_CLOSE, RowKind.LOOP_OUT})
+_NOT_PAYMENTS = _TRANSFERS | {
+    RowKind.RECEIVED,
+    RowKind.OVERPAID,
+    RowKind.LOOP_OUT_FEE,
+    RowKind.FORWARD_FEE,
+    RowKind.FORWARD_LOSS,
+}
+
+_APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
+_GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
+
+
+class Entry(Struct, frozen=True):
+    """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
+
+    `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what
+    came or went through channels, which is in neither `sats` nor the balance, and `channel_fee_sats` what that cost.
+    """
+
+    at_s: int
+    txid: str
+    status: str
+    kind: str
+    sats: int
+    balance_sats: int
+    fee_sats: int = 0
+    unpaid_sats: int | None = None
+    payment_id: str = ""
+    name: str = ""
+    address: str = ""
+    note: str = ""
+    approvers: str = ""
+    reason: str = ""
+    channel_sats: int | None = None
+    channel_fee_sats: int = 0
+
+    @property
+    def direction(self) -> Direction:
+        """Whether money came in, went out, or did not move; "" if it only moved between coins and channels."""
+        if self.kind in _TRANSFERS:
+            return ""
+        return (
+            "unpaid"
+            if self.unpaid_sats is not None
+            else "in"
+            if (self.channel_sats or self.sats) > 0
+            else "out"
+        )
+
+
+def parse_entries(books: str) -> list[Entry]:
+    """Parse CSV with a header into entries, in its order. Raise PeerError if it is malformed."""
+    try:
+        return [_entry(row) for row in csv.DictReader(io.StringIO(books.lstrip("\ufeff"), newline=""))]
+    except (csv.Error, KeyError, TypeError, ValueError):
+        raise malformed() from None
+
+
+def moved_sats(entries: Iterable[Entry]) -> int:
+    """Return an upper bound of every sum over these entries."""
+    return sum(
+        abs(entry.sats) + abs(entry.channel_sats or 0) + entry.fee_sats + entry.channel_fee_sats
+        for entry in entries
+    )
+
+
+def check_amounts(total_sats: int) -> None:
+    """Raise PeerError if the page cannot show a sum of this size."""
+    if total_sats > _MOST_MOVED_SATS:
+        raise malformed()
+
+
+def entries_of(books: str) -> list[Entry]:
+    """Parse a whole export into entries, newest first. Raise PeerError if it is malformed."""
+    entries = parse_entries(books)
+    check_amounts(moved_sats(entries))
+    # Blocks are not in the order of their times, and each balance follows from the row before it.
+    latest_s, keys = 0, []
+    for entry in entries:
+        latest_s = latest_s if entry.unpaid_sats is not None else max(latest_s, entry.at_s)
+        keys.append(latest_s if entry.unpaid_sats is None else entry.at_s)
+    return [entries[at] for at in sorted(range(len(entries)), key=lambda at: (keys[at], at), reverse=True)]
+
+
+def search(entries: Iterable[Entry], query: str, direction: Direction, period: Period) -> list[Entry]:
+    """Return the entries that have every word of `query` in a name, note, address, id or amount."""
+    words = [re.sub("[^0-9]", "", query)] if _GROUPED.fullmatch(query) else query.casefold().split()
+    return [
+        entry
+        for entry in entries
+        if direction in ("", entry.direction) and period.has(entry.at_s) and _has_words(entry, words)
+    ]
+
+
+def _has_words(entry: Entry, words: Sequence[str]) -> bool:
+    if not words:
+        return True
+    sats = abs(entry.unpaid_sats or entry.channel_sats or entry.sats)
+    text = f"{entry.name} {entry.note} {entry.approvers}".casefold()
+    ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
+    amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
+    # A short word is part of many addresses and ids by chance.
+    return all(
+        word in text
+        or (word.rstrip("0") if "." in word else word) in amounts
+        or (len(word) > 5 and word in ids)
+        for word in words
+    )
+
+
+def malformed() -> PeerError:
+    """Return the error for books that cannot be shown."""
+    return PeerError("the first device sent a malformed history", code="malformed-reply")
+
+
+def _sats(text: str, least: int = 0) -> int:
+    if not least <= (sats := int(text)) <= MAX_SATS:
+        raise ValueError("the amount is out of range")
+    return sats
+
+
+def _entry(row: dict[str, str]) -> Entry:
+    def text(column: str) -> str:
+        return _APOSTROPHES.sub("", row[column]) if "'" in row[column] else row[column]
+
+    msat = None if row["kind"] in _TRANSFERS else row.get("channel_msat")
+    return Entry(
+        at_s=int(datetime.fromisoformat(row["time"]).timestamp()) if row["time"] else 0,
+        txid=text("txid"),
+        status=text("status"),
+        kind=text("kind"),
+        sats=_sats(row["sats"], -MAX_SATS),
+        balance_sats=_sats(row["balance"], -MAX_SATS),
+        fee_sats=_sats(row["fee"] or "0"),
+        unpaid_sats=_sats(row["unpaid_sats"]) if row["unpaid_sats"] else None,
+        payment_id="" if ":" in row["id"] or row["kind"] in _NOT_PAYMENTS else text("id"),
+        channel_sats=_sats(str(int(msat) // 1000), -MAX_SATS) if msat else None,
+        channel_fee_sats=_sats(str((int(row.get("channel_fee_msat") or 0) + 500) // 1000)),
+        name=text("name"),
+        address=text("address"),
+        note=text("note"),
+        approvers=text("approvers"),
+    )

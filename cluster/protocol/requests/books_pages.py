@@ -1,0 +1,52 @@
+"""The file that answers a `GetBooks` with a cursor: the groups of rows that may have changed since that cursor."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.protocol.requests.wallet_payloads import Payload, ShortText
+
+Number = Annotated[int, Meta(ge=0, le=2**62)]
+
+
+class Section(IntEnum):
+    """The kinds of group. Rows of the same second are in this order."""
+
+    PRUNED = 0
+    BLOCK = 1
+    UNCONFIRMED = 2
+    REVERTED = 3
+    CHANNELS = 4
+    FORWARD = 5
+    PENDING_FORWARDS = 6
+    LIGHTNING = 7
+    UNEXPLAINED = 8
+    UNPAID = 9
+
+
+class RowGroup(Payload, frozen=True):
+    """Lines of CSV without balances and confirmations. They replace the group with the same `section` and `number`.
+
+    `at_ms` orders the groups of a section within one second, before their numbers do.
+    """
+
+    section: Section
+    number: Number
+    lines: str
+    at_ms: Number = 0
+
+
+class BooksPage(Payload, frozen=True):
+    """Groups of rows with the CSV's `header`. With `is_first`, no earlier group counts.
+
+    The groups so far make up one state of the wallet only if `has_more` is False.
+    """
+
+    cursor: Annotated[bytes, Meta(max_length=128)]
+    is_first: bool
+    has_more: bool
+    header: ShortText = ""
+    groups: tuple[RowGroup, ...] = ()

@@ -1,0 +1,59 @@
+"""A dashboard's history that stays open while a wallet changes, and its comparison with the whole export."""
+
+from pathlib import Path
+
+from msgspec import to_builtins
+
+from assent._client.books.export import Period, csv_lines
+from assent._client.state import open_wallet
+from assent.cli.known_wallet import known_wallet
+from assent.events import ignore
+from assent.phone.books import BooksParts
+from assent.ui.entries import entries_of
+from assent.ui.history import PAGE, History
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
+
+
+class KeptBooks:
+    """`sent` has the parts of the last update, and `before_part` runs before each is made."""
+
+    def __init__(self):
+        self.history = History(self)
+        self.parts = BooksParts()
+        self.wallet = None
+        self.sent = []
+        self.before_part = lambda: None
+
+    def call(self, name, wish, owner=None):
+        if not isinstance(wish, GetBooks):
+            return b"", PaymentList(())
+        self.before_part()
+        part = self.parts.part(self.wallet, "anna", decode(encode(wish), GetBooks))
+        self.sent.append(part.data)
+        return b"", decode(encode(part), BooksPart)
+
+    def check(self, wallet):
+        self.wallet = wallet
+        self.sent = []
+        stamp = object()
+        count = self.history.page("", stamp, "", "", Period(), 0)["count"]
+        pages = (self.history.page("", stamp, "", "", Period(), skip) for skip in range(0, count, PAGE))
+        kept = [_visible(entry) for page in pages for entry in page["entries"]]
+        exported = entries_of("".join(csv_lines(self.wallet, with_unpaid=True)))
+        whole = [_visible(entry) for entry in to_builtins(exported)]
+        assert len(kept) == len(whole), (kept, whole)
+        for ours, theirs in zip(kept, whole, strict=True):
+            assert ours == theirs, (ours, theirs)
+
+    def check_client(self, name):
+        """Check a wallet of the client in the working directory."""
+        datadir = DataDir(Path("client"), "regtest")
+        with open_wallet(ignore, datadir, known_wallet(datadir, name)) as wallet:
+            self.check(wallet)
+
+
+def _visible(entry):
+    """The page shows no balance beside a row that has moved no money."""
+    return entry if entry["unpaid_sats"] is None else entry | {"balance_sats": None}
