@@ -42,6 +42,7 @@ from cluster.protocol.wallets.channel_wallet import meant
 __all__ = ["Dashboard"]
 
 _DAY_S = 86_400
+_WATCHED_REQUESTS = 20
 _Sending = wallet_acts.AboutDrafts | acts.Batch | acts.Pay
 _AboutAddresses = acts.Ask | wallet_acts.NewAddress | wallet_acts.PaymentLink
 _AboutPayees = wallet_acts.ReadPayee | wallet_acts.GetPayees | acts.ListPayees | acts.AboutProposals
@@ -239,11 +240,16 @@ class Dashboard:
             wallets = _default_first(
                 {one["name"]: one["scheme"] for one in listed if one["stage"] == "complete"}
             )
-            pending: Any = self._seat.ask({"do": "pending"}, None)["pending"]
-            opens: Any = self._seat.ask({"do": "open"}, None)["open"]
+            pending: Any = self._seat.ask({"do": "pending", "most": 0}, None)
+            opens: Any = self._seat.ask({"do": "open", "most": _WATCHED_REQUESTS}, None)
             changes: Any = self._seat.ask({"do": "members"}, None)["changes"]
-            matters = [(one["id"], one["state"], one.get("approvals")) for one in (*opens, *pending)]
-            waiting = len(pending) + sum(change["needs_answer"] for change in changes)
+            matters = [
+                (one["id"], one["state"], one.get("approvals"))
+                for one in (*opens["open"], *pending["pending"])
+            ]
+            matters += [opens.get("left_out"), pending.get("left_out")]
+            waiting = len(pending["pending"]) + len(pending.get("left_out", ()))
+            waiting += sum(change["needs_answer"] for change in changes)
         if not wallets and self._client is not None:
             with opened(self._client, "client") as party:
                 entries = sorted(wallets_of_client(party).wallets.items())

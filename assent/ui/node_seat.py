@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import TypeVar
 
 from msgspec import Struct, to_builtins
+from msgspec.structs import replace
 
 from assent._device.approvals import with_fingerprint
 from assent._device.members.voters import NodeVoter
@@ -60,7 +61,8 @@ class NodeSeat(Node):
             voter = NodeVoter(self, lambda: _proven(owner).keys.identity().sign)
             return self._member_changes.ask(voter, request, is_proven=owner is not None)
         if request.get("do") == "pending":
-            return {"pending": to_builtins([with_fingerprint(matter) for matter in self.pending()])}
+            reply = self._call(requests.ListPending.from_json(request))
+            return dict(to_builtins(replace(reply, pending=[*map(with_fingerprint, reply.pending)])))
         if request.get("do") == "review-files":
             texts = self._call(requests.GetChangeTexts.from_json(request))
             return review_files(request, texts, self.datadir.network, self.payee_lists())

@@ -61,6 +61,9 @@ IDLE_S = 600
 
 _LOOK_EVERY_S = 2.0
 _LOOK_S = 3.0
+_LIST_S = 6.0
+"""How long the list of hundreds of requests may take on a slow link."""
+
 _GREETING_S = 5.0
 _ANSWER_S = 60.0
 
@@ -170,7 +173,8 @@ class _Link:
         self._records: list[Record] = []
         self._answered, self._freezes = Answered(party.part.identity), OwnFreezes(notes)
         self._freezes.restore(self.person, now().wall_ms)
-        self._looked_s, self._fault = -_LOOK_EVERY_S, ""
+        self._look_at_s = 0.0
+        self._fault = ""
         self._member_changes = MemberChanges()
 
     @contextmanager
@@ -215,16 +219,16 @@ class _Link:
         return Condition("up", devices_of(reports))
 
     def ask(self, request: Mapping[str, object], *, is_proven: bool) -> Facts:
+        if request.get("do") == "freeze":  # it must not wait until the open requests have been fetched
+            return self._freeze(requests.FreezeWallet.from_json(request))
         self._look()
         match request.get("do"):
             case "answer":
                 return self._answer(requests.Decide.from_json(request), is_proven=is_proven)
-            case "freeze":
-                return self._freeze(requests.FreezeWallet.from_json(request))
             case "pending":  # a receipt shows an answer from the terminal, or from before a restart
                 views = self._views
                 asked = (view for view in views.unanswered() if not view.receipts or views.has_lapsed(view))
-                return {"pending": [*map(views.describe, asked), *views.proposals.asked()]}
+                return views.pending(request, list(asked))
             case verb if verb in VERBS:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":
@@ -273,7 +277,7 @@ class _Link:
 
     def _look(self) -> None:
         """Fetch the open requests and proposals from each coordinator, unless that was just done."""
-        if time.monotonic() - self._looked_s < _LOOK_EVERY_S:
+        if (started_s := time.monotonic()) < self._look_at_s:
             return
         connection, person = self.connection, self.person
         try:
@@ -282,6 +286,8 @@ class _Link:
                 connection.send(person.poll_proposals(now(), os.urandom(32)))
                 # Once the coordinator is known to be away, the page must not wait for it again and again.
                 connection.wait(self._is_loaded, 0.2 if self._fault else _LOOK_S)
+                if person.has_listed and not self._fault:
+                    connection.wait(lambda: person.listed is not None, _LIST_S - _LOOK_S)
             self._fault = "" if person.listed is not None else "coordinator-unreachable"
             connection.send(person.look_at_nodes(now(), os.urandom(32)))
         except ClusterError as error:
@@ -289,7 +295,9 @@ class _Link:
                 raise
             self._fault = error.code
         self._catch_up()
-        self._looked_s = time.monotonic()
+        # A look holds the only thread, so a slow link or a backlog gets at most half of the time.
+        took_s = time.monotonic() - started_s
+        self._look_at_s = time.monotonic() + max(_LOOK_EVERY_S, min(took_s, _LIST_S))
 
     def _is_loaded(self) -> bool:
         person = self.person

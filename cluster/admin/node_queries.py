@@ -25,6 +25,7 @@ from cluster.admin.pending import (
 from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
 from cluster.admin.request_fields import Json
 from cluster.admin.verbs import Verb, query, with_sections
+from cluster.admin.windows import in_hex, left_out
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.states import Stage
@@ -61,7 +62,7 @@ class NodeQueries:
         node, judge = self._node, self._judge
         answers: dict[type[requests.Request[Any]] | str, Callable[[Any, Now], Struct]] = {
             requests.GetStatus: self._status,
-            requests.ListPending: lambda _, now: PendingMatters(self.pending(now)),
+            requests.ListPending: self._pending,
             requests.ListOpen: self._open,
             requests.Find: lambda request, now: FoundMatters(self.found(request.prefix, now)),
             requests.GetBackup: self._backup,
@@ -189,12 +190,21 @@ class NodeQueries:
 
     def pending(self, now: Now) -> list[Matter]:
         """Summarize everything that waits for the owner."""
-        questions, policy_ms = self._node.questions(now), self._judge.budget_time(now)
-        return [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
+        return self._pending(requests.ListPending(), now).pending
+
+    def _pending(self, request: requests.ListPending, now: Now) -> PendingMatters:
+        asking = self._node.signing.verdicts.asking(now.wall_ms)
+        others = left_out((ticket.request_id for ticket in asking), request.most, request.id)
+        policy_ms = self._judge.budget_time(now)
+        questions = self._node.questions(now, others)
+        matters = [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
+        return PendingMatters(matters, in_hex(others))
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
         listed = self._node.signing.tickets.listed(now.wall_ms)
-        return OpenRequests([self._ticket(ticket, now) for ticket in listed])
+        others = left_out((ticket.request_id for ticket in listed), request.most)
+        shown = [self._ticket(ticket, now) for ticket in listed if ticket.request_id not in others]
+        return OpenRequests(shown, in_hex(others))
 
     def found(self, prefix: str, now: Now) -> list[Matter]:
         """Summarize what has an id that starts with `prefix`. A request is also found by its txid and spend id."""

@@ -284,10 +284,12 @@ class PolicyWeighed(Struct, frozen=True):
     changes: list[Difference]
 
 
-class PendingMatters(Struct, frozen=True):
+class PendingMatters(Struct, frozen=True, omit_defaults=True):
     """Everything that waits for the owner's decision."""
 
     pending: list[Matter]
+    left_out: tuple[str, ...] = ()
+    """The ids of the signing requests beyond the number that was asked for."""
 
 
 class FoundMatters(Struct, frozen=True):
@@ -296,10 +298,11 @@ class FoundMatters(Struct, frozen=True):
     found: list[Matter]
 
 
-class OpenRequests(Struct, frozen=True):
+class OpenRequests(Struct, frozen=True, omit_defaults=True):
     """The signing requests that have neither ended nor expired."""
 
     open: list[RequestShown]
+    left_out: tuple[str, ...] = ()
 
 
 class ChangeList(Struct, frozen=True):

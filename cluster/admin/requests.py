@@ -195,11 +195,16 @@ class EndQuarantine(Request[replies.QuarantineEnd], frozen=True, tag="end-quaran
 
 
 class ListPending(Request[pending.PendingMatters], frozen=True, tag="pending"):
-    """List everything that waits for the owner's decision."""
+    """List everything that waits for the owner's decision. Of signing requests, describe the last `most` and `id`."""
+
+    most: OptionalIndex = None
+    id: OptionalHex = None
 
 
 class ListOpen(Request[pending.OpenRequests], frozen=True, tag="open"):
-    """List the signing requests that have neither ended nor expired."""
+    """List the signing requests that have neither ended nor expired, and describe the last `most`."""
+
+    most: OptionalIndex = None
 
 
 class Find(Request[pending.FoundMatters], frozen=True, tag="find"):

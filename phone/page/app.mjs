@@ -5,6 +5,8 @@ import { locale, t } from "./text.mjs";
 import { dateToConfirm } from "./views/clock.mjs";
 import { setFirstDevice } from "./words.mjs";
 
+const LONGEST_REST_MS = 2_000;
+
 // Enter in a text field moves to the next one, and in the last it presses the view's first button.
 function enterGoesOn({ key, target, isComposing }) {
   const fields = [...document.querySelectorAll("main .inputs > input:not([type=file])")], at = fields.indexOf(target);
@@ -27,6 +29,7 @@ export class App {
   #looks = 0;
   #missed = false;
   #polls = false;
+  #redrawing;
 
   // `phone` answers the acts of ACTS.md, and `secret()` asks the owner for what proves an approval.
   constructor({ phone, views, secret }) {
@@ -72,7 +75,22 @@ export class App {
   async refresh() {
     const isShown = document.body.dataset.view === this.#at.name;
     this.#missed = !isShown || this.#isBusy();
-    if (this.#views[this.#at.name]?.live && !this.#missed) await this.#open(this.#at, true);
+    if (this.#views[this.#at.name]?.live && !this.#missed) await this.#redraw(this.#at);
+  }
+
+  // All changes during a redraw lead to one more. It waits as long as that took, which leaves time for the owner's actions.
+  async #redraw(entry) {
+    if (this.#redrawing?.entry === entry) {
+      this.#redrawing.isOutdated = true;
+      return;
+    }
+    const redrawing = (this.#redrawing = { entry }), began = performance.now();
+    await this.#open(entry, true);
+    setTimeout(() => {
+      if (this.#redrawing !== redrawing) return;
+      this.#redrawing = undefined;
+      if (redrawing.isOutdated) this.refresh();
+    }, Math.min(performance.now() - began, LONGEST_REST_MS));
   }
 
   #isBusy = () => this.#touched || Boolean(document.querySelector("main[aria-busy]"));

@@ -1,4 +1,6 @@
 // Background tasks. Views never wait for the first device, and can show a task's last error.
+const LONGEST_RETRY_MS = 20_000;
+
 export class Chores {
   #known = new Map();
   #done;
@@ -7,14 +9,14 @@ export class Chores {
     this.#done = done;
   }
 
-  // Start a task unless it is running or ran recently, and return its last error.
+  // Start a task unless it is running or ran recently, and return its last error. Each further failure doubles the pause.
   every(ms, name, act) {
-    const known = this.#known.get(name) ?? { at: -Infinity, fault: "" };
+    const known = this.#known.get(name) ?? { at: -Infinity, fault: "", failures: 0 };
     this.#known.set(name, known);
-    if (Date.now() - known.at > (known.fault ? Math.min(ms, 20_000) : ms)) {
+    if (Date.now() - known.at > (known.fault ? Math.min(ms * 2 ** (known.failures - 1), LONGEST_RETRY_MS) : ms)) {
       Object.assign(known, { at: Infinity, isOutdated: false });
       act().then(() => "", (error) => error.message).then((fault) => {
-        Object.assign(known, { at: known.isOutdated ? -Infinity : Date.now(), fault });
+        Object.assign(known, { at: known.isOutdated ? -Infinity : Date.now(), fault, failures: fault ? known.failures + 1 : 0 });
         this.#done();
       });
     }
@@ -23,7 +25,7 @@ export class Chores {
 
   // Errors from the time without a connection no longer hold.
   reconnected() {
-    for (const known of this.#known.values()) known.fault = "";
+    for (const known of this.#known.values()) Object.assign(known, { fault: "", failures: 0 });
     this.reset();
   }
 

@@ -65,6 +65,50 @@ LEAVE_EARLY = """(async (file, name, args, reply) => {
   return history.state.name;
 })"""
 
+# Return how many connections are in use once a freeze has been answered.
+FREEZE_BEHIND_OTHERS = """import("/desk/link.mjs").then(async ({ Link }) => {
+  const link = new Link(), send = fetch;
+  let sent = 0;
+  window.fetch = (path, how) => { sent += /draft|freeze/.test(how.body); return send(path, how); };
+  for (let count = 0; count < 500; count++) link.act("draft");
+  await link.ask({ do: "freeze" }).catch(() => {});
+  return sent;
+})"""
+
+REDRAW_OFTEN = """import("/app.mjs").then(async ({ App }) => {
+  window.draws = 0;
+  const app = new App({ views: { other: Object.assign(() => ({ title: String(++window.draws) }), { live: true }) } });
+  await app.go("other");
+  for (let count = 0; count < 500; count++) app.refresh();
+  return window.draws;
+})"""
+
+# Return the seconds at which a task ran. The connection returns after 60.
+FAIL_OFTEN = """import("/chores.mjs").then(async ({ Chores }) => {
+  const chores = new Chores(() => {}), runs = [];
+  for (let second = 0; second < 65; second++) {
+    Date.now = () => second * 1000;
+    if (second === 60) chores.reconnected();
+    chores.every(2000, "task", async () => { runs.push(second); throw new Error("away"); });
+    await new Promise((resolve) => setTimeout(resolve));
+  }
+  return runs;
+})"""
+
+DRAW_500 = """(async () => {
+  const { requestsCard } = await import("/desk/requests.mjs"), { waiting } = await import("/views/waiting.mjs");
+  const all = Array.from({ length: 500 }, (_, id) => ({
+    kind: "request", id: String(id), wallet: "daily", client: "shop", sent_sats: 1, warnings: [], lines: [],
+  }));
+  const app = { wallet: "daily", state: {}, again() {}, ask: async (request) => ({ [request.do]: all }) };
+  const draw = async () =>
+    requestsCard(app, { payments: [] }, await waiting(app, "open"), await waiting(app, "pending"));
+  const first = await draw();
+  first.lastChild.click();
+  return [first.querySelectorAll("li").length, first.lastChild.textContent,
+    (await draw()).querySelectorAll("li").length];
+})()"""
+
 
 @pytest.fixture(scope="module")
 def browser():
@@ -91,6 +135,25 @@ def page(browser, asked):
                 yield opened
         finally:
             server.shutdown()
+
+
+def test_a_freeze_is_sent_while_hundreds_of_other_acts_wait(page, asked):
+    page.run(f"{HOLD}('draft')")
+    assert page.run(FREEZE_BEHIND_OTHERS) == 6
+    assert {"act": "ask", "request": {"do": "freeze"}} in asked
+
+
+def test_changes_during_a_redraw_cause_one_more(page):
+    assert page.run(REDRAW_OFTEN) == 2
+    eventually(lambda: page.run("window.draws") == 3)
+
+
+def test_a_failing_task_is_repeated_ever_later_until_a_reconnection(page):
+    assert page.run(FAIL_OFTEN) == [0, 3, 8, 17, 34, 55, 60, 63]
+
+
+def test_of_500_requests_the_overview_draws_20_and_offers_more(page):
+    assert page.run(DRAW_500) == [20, "Show more: 480 older requests wait", 40]
 
 
 def test_a_choice_in_another_tab_does_not_change_the_wallet_that_pays(page, asked):

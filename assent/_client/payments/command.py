@@ -29,11 +29,11 @@ from assent._client.payments.unstored import unstored_outcome
 from assent._client.payments.waiting import (
     LOOK_EVERY_S,
     OVERRUN_S,
-    WATCH_EVERY_S,
     Wait,
     expects_change,
     has_service,
     next_steps,
+    pause_watching,
 )
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
@@ -176,6 +176,7 @@ class PaymentCommand:
 
     def _instruct_in_turn(self, planner: Planner) -> Plan:
         is_announced, stale_plans = False, 0
+        started_s = time.monotonic()
         while True:
             revision, before = self.wallet.ledger.revision, self._expects_change()
             try:
@@ -199,7 +200,7 @@ class PaymentCommand:
             if not is_announced:
                 self.wallet.progress(CoinsAwaited())
                 is_announced = True
-            time.sleep(WATCH_EVERY_S)
+            pause_watching(started_s)
 
     def _instruct_once(self, planner: Planner) -> Plan:
         refresh(self.wallet.ledger)

@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass, field
 
 from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
+from assent._client.pauses import pause_after
 from assent._client.payment_state.links import linked_hashes
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
@@ -36,6 +37,7 @@ __all__ = [
     "Wait",
     "expects_change",
     "has_service",
+    "pause_watching",
     "next_steps",
 ]
 
@@ -44,6 +46,8 @@ LOOK_EVERY_S = 3.0
 
 WATCH_EVERY_S = 0.2
 """How often a command looks at a payment that another process is driving."""
+
+_LONGEST_WATCH_S = 2.0
 
 OVERRUN_S = 60.0
 """How long a command may wait past its deadline for another process to get first verdicts and evidence."""
@@ -76,13 +80,14 @@ class Wait:
             ClusterError: the plan's attempt has failed, or is not signed and broadcast yet.
         """
         was_signed, is_first, is_announced = self._is_signed(), True, False
+        started_s = time.monotonic()
         while True:
             is_driven = self._advance(is_first=is_first)
             is_first &= not is_driven
             state, payment = self._checked_state()
             if not standing.is_sent(state, payment, self.plan.role):
                 self._check_time_is_left(state, payment, is_driven=is_driven)
-                self._await_block() if is_driven else time.sleep(WATCH_EVERY_S)
+                self._await_block() if is_driven else pause_watching(started_s)
                 continue
             self._report_broadcast(state, payment)
             if (
@@ -301,6 +306,11 @@ def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
         if _is_fresh(attempt, state.now_ms) and not needs_people and has_service(wallet):
             return True
     return False
+
+
+def pause_watching(started_s: float) -> None:
+    """Pause between two looks at what another process does. Each takes the client's lock, so they become rarer."""
+    time.sleep(pause_after(time.monotonic() - started_s, WATCH_EVERY_S, _LONGEST_WATCH_S))
 
 
 def has_service(wallet: SyncedWallet) -> bool:

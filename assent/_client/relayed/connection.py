@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from assent._client.client_device import client_device, first_client, no_service_text, roster_of_node
+from assent._client.pauses import pause_after
 from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
 from cluster.admin.replies import WalletCall
@@ -26,6 +27,7 @@ __all__ = ["OwnerProof", "RelayError", "ServiceConnection", "shares_a_client"]
 _ACKNOWLEDGE_S = 10.0
 _ANSWER_S = 60.0
 _POLL_S = 0.03
+_LONGEST_POLL_S = 0.5
 _GREETING_POLL_S = 0.25
 
 
@@ -117,7 +119,7 @@ class ServiceConnection:
             limit_s = {"sent": _ACKNOWLEDGE_S, "forwarded": _ANSWER_S}.get(call.state, -1.0)
             if time.monotonic() - started_s > limit_s:
                 raise self._failure(call.state)
-            time.sleep(_POLL_S)
+            time.sleep(pause_after(time.monotonic() - started_s, _POLL_S, _LONGEST_POLL_S))
         return bytes.fromhex(call.data)
 
     def _failure(self, state: str) -> RelayError:

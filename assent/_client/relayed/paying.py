@@ -11,6 +11,7 @@ from typing import ClassVar
 
 from assent._client.dry_run import Preview
 from assent._client.events import ConfirmationAwaited, report_payment
+from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.order import Order
@@ -59,6 +60,7 @@ from taproot import CHANGE, Invoice, Payment, script_to_address
 __all__ = ["FirstDeviceNotice", "RelayedCommand", "already_started"]
 
 _LOOK_EVERY_S = 1.0
+_LONGEST_PAUSE_S = 10.0
 
 _OVERRUN_S = 60.0
 """How long a command may wait past its deadline for the first verdicts and for evidence of the broadcast."""
@@ -253,20 +255,27 @@ class RelayedCommand:
             self.progress(ApproversExpected(nodes, subject.route.approvals))
 
     def _follow(self, wish: GetStanding, invoice: Invoice | None = None) -> PaymentResult:
-        deadline = time.monotonic() + self.wait_s
+        changed_s = time.monotonic()
+        deadline = changed_s + self.wait_s
+        status = None
         while True:
             try:
                 standing = self._ask(wish, Standing)[1]
             except RelayError:
                 if time.monotonic() >= deadline:
                     raise
+                status = None
             else:
+                if standing.payment.status != status:
+                    status = standing.payment.status
+                    changed_s = time.monotonic()
                 late_s = time.monotonic() - deadline
                 if (result := self._result(standing, late_s)) and (
                     wish.role != "pay" or _has_receipt(standing, invoice, late_s)
                 ):
                     return result
-            time.sleep(_LOOK_EVERY_S)
+            pause_s = pause_after(time.monotonic() - changed_s, _LOOK_EVERY_S, _LONGEST_PAUSE_S)
+            time.sleep(min(pause_s, max(_LOOK_EVERY_S, deadline - time.monotonic())))
 
     def _result(self, standing: Standing, late_s: float) -> PaymentResult | None:
         """Return the command's result, or None while it should go on waiting. Raise if the wait ends unpaid."""

@@ -8,7 +8,7 @@ sent.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import TYPE_CHECKING
 
 from cluster.protocol.machine.complaints import proof_in
@@ -194,11 +194,11 @@ class Node(Handlers):
         act(turn)
         return self._end(turn)
 
-    def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
+    def questions(self, now: Now, skipped_requests: Container[bytes] = ()) -> tuple[ApprovalPrompt, ...]:
         """Return the open prompts for the owner, about wallet proposals, payments and policy changes."""
         return (
             *self.keygen.questions(now.wall_ms),
-            *self.signing.verdicts.questions(now.wall_ms),
+            *self.signing.verdicts.questions(now.wall_ms, skipped_requests),
             *self.policies.questions(now),
         )
 

@@ -377,10 +377,14 @@ class Verdicts:
             ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms
         )
 
-    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return an approval prompt for each listed request that awaits the owner."""
+    def questions(self, wall_ms: int, skipped: Container[bytes] = ()) -> tuple[ApprovalPrompt, ...]:
+        """Return an approval prompt for each listed request that awaits the owner, unless its id is `skipped`."""
+        return tuple(self.question(it) for it in self.asking(wall_ms) if it.request_id not in skipped)
+
+    def asking(self, wall_ms: int) -> list[Ticket]:
+        """Return the listed requests that await the owner."""
         waiting = (ticket for ticket in self._tickets.listed(wall_ms) if ticket.state is State.OPEN)
-        return tuple(self.question(ticket) for ticket in waiting if ticket.judgement.asks_owner)
+        return [ticket for ticket in waiting if ticket.judgement.asks_owner]
 
     # Helpers.
 

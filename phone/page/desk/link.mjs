@@ -3,7 +3,14 @@ import { failure } from "../errors.mjs";
 
 const ENDED = new Set(["session-ended", "link-used"]);
 
+// A browser opens six connections. One stays free for a freeze, its view, a refusal and the lock.
+const MOST_ORDINARY = 5;
+const isUrgent = (act, { request }) => act === "lock" || ["freeze", "status"].includes(request?.do) || request?.yes === false;
+
 export class Link extends EventTarget {
+  #running = 0;
+  #queued = [];
+
   // Exchange the link's one-time token for a session. That is kept for this tab only, so that a reload works.
   async open() {
     const token = new URLSearchParams(location.hash.slice(1)).get("t");
@@ -17,8 +24,9 @@ export class Link extends EventTarget {
   }
 
   async act(act, args = {}) {
+    const post = () => this.#post("/act", { act, ...args });
     try {
-      return (await this.#post("/act", { act, ...args })).reply;
+      return (await (isUrgent(act, args) ? post() : this.#inTurn(post))).reply;
     } catch (error) {
       if (ENDED.has(error.code)) this.dispatchEvent(new CustomEvent("ended", { detail: error }));
       throw error;
@@ -28,6 +36,16 @@ export class Link extends EventTarget {
   // Requests and replies are those of a node's control socket. `secret` comes from the passphrase dialog.
   ask(request, secret) {
     return this.act("ask", secret ? { request, secret } : { request });
+  }
+
+  async #inTurn(post) {
+    if (this.#running++ >= MOST_ORDINARY) await new Promise((resolve) => { this.#queued.push(resolve); });
+    try {
+      return await post();
+    } finally {
+      this.#running--;
+      this.#queued.shift()?.();
+    }
   }
 
   async #post(path, body) {

@@ -10,6 +10,7 @@ import { waitingBanner } from "../views/home.mjs";
 import { changeBanner } from "../views/members.mjs";
 import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
+import { waiting } from "../views/waiting.mjs";
 import { ago, firstDevice, moment, names, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
@@ -113,12 +114,12 @@ const orElse = (asked, fallback) => asked.catch((error) => {
 
 export async function overview(app) {
   const { wallet } = app, { may } = app.state;
-  const [status, { pending }, { open }, members, { alarms }] = await Promise.all([
-    orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(app.ask({ do: "pending" }), { pending: [] }), orElse(app.ask({ do: "open" }), {}),
+  const [status, asking, opened, members, { alarms }] = await Promise.all([
+    orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(waiting(app, "pending"), { pending: [] }), orElse(waiting(app, "open"), {}),
     orElse(app.ask({ do: "members" }), { changes: [] }), orElse(app.phone.act("alarms"), { alarms: [] }),
   ]);
   const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
-  const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
+  const known = held && booksOf(app, wallet, held), { pending } = asking, { open } = opened;
   const changes = await openProposals(app, status, pending);
   const lightning = wallet ? await channelWallets(app, 30_000) : [];
   if (wallet && may.send && isKnown(held)) fetchNames(app, 300_000);
@@ -136,7 +137,7 @@ export async function overview(app) {
         deviceTroubles(app, { ...status, trouble: "" }),
         channelBanners(app, lightning),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
-      wallet && (await requestsCard(app, held, open, isPending)),
+      wallet && (await requestsCard(app, held, opened, asking)),
       wallet && el("div", { class: "columns" },
         el("div", {}, balanceCard(app, held, known, await price(app)), lastCard(app, wallet, known)),
         el("div", {}, members.members && devicesCard(app, members, shown), channelsCard(app, lightning), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),

@@ -5,6 +5,7 @@ import { t } from "../text.mjs";
 import { precedents } from "../views/spend.mjs";
 import { stillLines } from "../views/still.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
+import { moreButton } from "../views/waiting.mjs";
 import { asker, grouped, moment, quoted, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 
@@ -64,12 +65,14 @@ const ofPayment = (app, one) => item({
 });
 
 // `open` has this device's own view of the requests, unless it is stopped. The first device adds the others.
-export async function requestsCard(app, held, open, isPending) {
+export async function requestsCard(app, held, { open, leftOut = [] }, asking) {
   if (app.state.role === "viewer" && !app.state.may.send) return false;
-  const requests = (open ?? []).filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
-  const isUnknown = (one) => ["queued", "awaiting_approval"].includes(one.status) && !requests.some(({ id }) => id === one.request_id);
+  const isPending = ({ id }) => Boolean(asking.has?.(id)), older = asking.pending.filter(({ id }) => leftOut.includes(id));
+  const requests = [...older, ...open ?? []].filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
+  const isUnknown = (one) => ["queued", "awaiting_approval"].includes(one.status) && !leftOut.includes(one.request_id) && !requests.some(({ id }) => id === one.request_id);
   const items = [...await Promise.all(requests.map((one) => ofRequest(app, one, isPending(one)))), ...held.payments.filter(isUnknown).map((one) => ofPayment(app, one))];
   return Boolean(open || items.length) && card(
     el("h2", {}, t("desk.requests")),
-    items.length ? el("ul", { class: "requests" }, items) : el("p", { class: "soft" }, t("desk.requests.none")));
+    items.length ? el("ul", { class: "requests" }, items) : !leftOut.length && el("p", { class: "soft" }, t("desk.requests.none")),
+    moreButton(app, leftOut.length - older.length));
 }

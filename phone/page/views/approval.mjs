@@ -13,12 +13,13 @@ import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
 import { needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
+import { pendingWith } from "./waiting.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
 
 // Return the request if it still waits for the owner. Otherwise show what became of it.
 async function waiting(app, id, isOld) {
-  const one = (await app.ask({ do: "pending" })).pending.find((known) => known.id === id);
+  const one = await pendingWith(app, id);
   if (one) remember(one);
   else if (!isOld()) await follow(app, { id });
   return withReportedHeight(app, one);

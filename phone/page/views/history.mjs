@@ -5,6 +5,7 @@ import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
+import { waiting } from "./waiting.mjs";
 
 const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
@@ -18,9 +19,11 @@ const ofRequest = (one) => ({
 });
 
 // The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
+// One that is known to ask the owner needs no details.
 async function ofPayment(app, payment, asked) {
-  const [request] = payment.request_id ? (await app.ask({ do: "find", prefix: payment.request_id })).found : [];
-  const stage = stageOf({ request, payment, isAsked: asked.some((one) => one.id === request?.id) });
+  const id = payment.request_id, isAsked = asked.has(id);
+  const [request] = asked.leftOut.includes(id) || !id ? [] : (await app.ask({ do: "find", prefix: id })).found;
+  const stage = stageOf({ request, payment, isAsked });
   return { stage, sats: payment.sent_sats, title: titleOf(payment.outputs.length, payment.outputs[0]?.name, payment.note), atMs: payment.created_ms, args: { id: payment.id } };
 }
 
@@ -31,8 +34,8 @@ const ofEntry = (one, alarms) => ({
 
 // Merge the first device's lists with the `requests` that only this device knows. What is still open comes first.
 export async function activity(app, held, requests = []) {
-  const [{ alarms }, { pending }] = await Promise.all([app.phone.act("alarms"), app.ask({ do: "pending" })]);
-  const payments = await Promise.all(held.payments.map((one) => ofPayment(app, one, pending)));
+  const [{ alarms }, asked] = await Promise.all([app.phone.act("alarms"), waiting(app, "pending")]);
+  const payments = await Promise.all(held.payments.map((one) => ofPayment(app, one, asked)));
   const listed = new Set([...held.payments.flatMap((one) => [one.request_id, one.txid]), ...held.history.map((one) => one.txid)]);
   const unlisted = requests.filter((one) => !listed.has(one.id) && !(one.txid && listed.has(one.txid)));
   const all = [...unlisted.map(ofRequest), ...payments, ...held.history.map((one) => ofEntry(one, alarms))];

@@ -16,6 +16,7 @@ import { openProposals, proposalBanner } from "./proposal.mjs";
 import { frozenBanner } from "./safety.mjs";
 import { keepCopy } from "./shares.mjs";
 import { precedents } from "./spend.mjs";
+import { moreButton, waiting } from "./waiting.mjs";
 
 const LAST_PAYMENTS = 4;
 
@@ -82,14 +83,15 @@ function noticeRequests(app, open) {
 }
 
 export async function home(app) {
-  const [status, { pending }, members, { open }] = await Promise.all(["status", "pending", "members", "open"].map((verb) => app.ask({ do: verb })));
+  const [status, { pending, leftOut, has: isAsked }, members, { open }] = await Promise.all([
+    app.ask({ do: "status" }), waiting(app, "pending"), app.ask({ do: "members" }), waiting(app, "open"),
+  ]);
   noticeRequests(app, open);
   const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   // An alarm may rest on the history of a wallet that is not shown.
   for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
   const lightning = held ? await channelWallets(app, 30_000) : [];
-  const isPending = (one) => pending.some((known) => known.id === one.id);
   const changes = await openProposals(app, status, pending);
   return {
     title: wallet?.name ?? t("home.no-wallet"),
@@ -102,6 +104,7 @@ export async function home(app) {
         alarms.map((one) => alarmBanner(app, one)),
         await nodeAlarmNotices(app),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
+        moreButton(app, leftOut.length),
         memberNews(app, members),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
@@ -111,7 +114,7 @@ export async function home(app) {
         paperBanner(app),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),
-      held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isPending(one)))],
+      held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isAsked(one.id)))],
       channelsCard(app, lightning),
       otherWallets(app, status.wallets, wallet),
     ],

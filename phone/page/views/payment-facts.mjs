@@ -3,6 +3,7 @@ import { asker } from "../words.mjs";
 import { holdings } from "./balance.mjs";
 import { isByChannel, stageOf } from "./stages.mjs";
 import { answersIn, answersTo } from "./timeline.mjs";
+import { pendingWith } from "./waiting.mjs";
 
 // The last details shown of each request, because a node keeps few once a request has ended.
 const requests = new Map();
@@ -79,7 +80,7 @@ function caughtUp({ payment, entry }) {
 
 export async function paymentFacts(app, args) {
   const found = await sources(app, args), { request, entry } = found, payment = caughtUp(found);
-  const isAsked = Boolean(request) && (await app.ask({ do: "pending" })).pending.some((one) => one.id === request.id);
+  const isAsked = Boolean(request && (await pendingWith(app, request.id)));
   const isLive = ["open", "may-be-signed"].includes(request?.state), paying = payment?.attempts.filter((one) => one.role !== "cancel") ?? [];
   const reported = payment?.approvals.length > 0 && answersIn(payment);
   // A report from before the signature lacks the last approval, which may be the one that the rules demand.

@@ -158,7 +158,7 @@ function stoppedChange(app, matter) {
 const VIEWS = { copy, payee: payeeProposal, "policy-change": looserRules, wallet: (_, matter, answer) => newWallet(matter, answer) };
 
 export async function proposal(app, { id, isStopped }) {
-  const { pending } = await app.ask({ do: "pending" });
+  const { pending } = await app.ask({ do: "pending", most: 0 });
   const matter = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
   if (isStopped && (!matter || matter.state === "cancelled")) return stoppedChange(app, matter);
   if (!matter || hasEnded(matter)) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };

@@ -81,6 +81,7 @@ export function stageOfRequest(request, isAsked = false) {
 // This device has verified its request, so that decides until the first device reports more than it can know.
 export function stageOf({ request, payment, entry, isAsked }) {
   const own = request && stageOfRequest(request, isAsked), reported = payment ? stageOfPayment(payment) : entry && stageOfEntry(entry);
+  if (!own && isAsked && reported === "waiting") return "asked";
   if (!own || !reported) return own || reported;
   if (["waiting", "ln-queued"].includes(reported)) return own === "ended" || isAnotherRequest(payment, request) ? reported : own;
   return reported;

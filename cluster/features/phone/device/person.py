@@ -19,11 +19,12 @@ from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.own_freezes import OwnFreezes
 from cluster.features.phone.device.person_proposals import proposals_stamp, reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
-from cluster.features.phone.device.running import Running
+from cluster.features.phone.device.running import SIGNATURE_BYTES, Running
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -99,20 +100,32 @@ class PhonePerson:
 
     async def receive(self, message: bytes) -> None:
         """Process a signed message, and notify the page if anything that it displays has changed."""
-        before = self._shown()
+        try:
+            request_id = header_of(message[SIGNATURE_BYTES:]).request_id
+        except BadMessage:
+            request_id = b""
+        before = self._shown(request_id)
         await self.running.receive(message)
-        if await self._store_freezes() or self._shown() != before:
+        if await self._store_freezes() or self._shown(request_id) != before:
             self._world.tell("step", {})
 
     async def _store_freezes(self) -> bool:
         return await self._freezes.store(self.person, self._world.now().wall_ms)
 
-    def _shown(self) -> object:
-        views = [
-            (key, view.state, view.acknowledged_nodes(), approvals_at_approver(self.person, view))
-            for key, view in self.person.views.items()
-        ]
-        return views, len(self.person.wallets), len(self.person.unread), proposals_stamp(self.person)
+    def _shown(self, request_id: bytes) -> object:
+        """Return what a message about this request can change. Of the other requests, that is only their state."""
+        view = self.person.views.get(request_id)
+        answers = (
+            None if view is None else (view.acknowledged_nodes(), approvals_at_approver(self.person, view))
+        )
+        states = [(key, other.state) for key, other in self.person.views.items()]
+        return (
+            states,
+            answers,
+            len(self.person.wallets),
+            len(self.person.unread),
+            proposals_stamp(self.person),
+        )
 
     @property
     def wallets(self) -> list[Wallet]:

@@ -17,7 +17,9 @@ from cluster.admin.request_details import (
     requester_says,
 )
 from cluster.admin.request_fields import text_of
+from cluster.admin.requests import ListPending
 from cluster.admin.wallet_facts import wallet_facts
+from cluster.admin.windows import in_hex, left_out
 from cluster.devices.person import Person
 from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.devices.replaced import approved_before
@@ -58,13 +60,13 @@ class ApproverViews:
             case "wallets":
                 return {"wallets": self._status()["wallets"]}
             case "pending":
-                return {"pending": [*map(self.describe, self.unanswered()), *self.proposals.asked()]}
+                return self.pending(request, self.unanswered())
             case "payees":
                 return {"payees": self.proposals.payees()}
             case "review-files":
                 return self.proposals.review_files(request)
             case "open":
-                return {"open": list(map(self.describe, self._open()))}
+                return self._window("open", request, self._open())
             case "others":
                 view = self.person.views.get(bytes.fromhex(text_of(request, "id")))
                 return {"others": {} if view is None else self._others(view)}
@@ -73,6 +75,18 @@ class ApproverViews:
                 matches = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
                 return {"found": [*map(self.describe, matches), *self.proposals.find(prefix)]}
         return None
+
+    def pending(self, request: Mapping[str, object], asked: Sequence[RequestView]) -> dict[str, object]:
+        """Answer `pending` with the requests `asked` and the proposals."""
+        return self._window("pending", request, asked, *self.proposals.asked())
+
+    def _window(
+        self, verb: str, request: Mapping[str, object], views: Sequence[RequestView], *more: object
+    ) -> dict[str, object]:
+        window = ListPending.from_json(request)
+        others = left_out((view.subject.request_id for view in views), window.most, window.id)
+        shown = (self.describe(view) for view in views if view.subject.request_id not in others)
+        return {verb: [*shown, *more], **({"left_out": in_hex(others)} if others else {})}
 
     def _others(self, view: RequestView) -> dict[str, str]:
         verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}

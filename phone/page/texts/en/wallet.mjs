@@ -18,6 +18,7 @@ export default {
   "home.other-wallets": "Other wallets",
   "home.asks": "{name} asks to send {amount}",
   "home.asks.batch": "{amount} to {count} payees",
+  "home.asks.more": { one: "Show more: {number} older request waits", other: "Show more: {number} older requests wait" },
   "home.asks.own": "Your payment of {amount} needs you again",
   "home.asks.lead": "Approve or refuse it within {length}.",
   "home.frozen": "“{wallet}” is frozen",
