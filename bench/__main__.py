@@ -27,6 +27,8 @@ PARTS = (
     "links",
     "growth",
     "payments",
+    "dashboard",
+    "electrum",
     "service",
     "wallet",
     "swaps",

@@ -233,15 +233,17 @@ def _complete_database(payer: Payer, history: History, evidence: tuple[bytes, st
 
 
 @contextmanager
-def with_histories(folder: Path) -> Iterator[tuple[btcd.Btcd, list[Payer], list[Row]]]:
+def with_histories(
+    folder: Path, counts: tuple[int, int] = (FEW, MANY)
+) -> Iterator[tuple[btcd.Btcd, list[Payer], list[Row]]]:
     """Yield btcd, the payers with few and with many payments, and the cost of rebuilding their databases."""
     with ExitStack() as stack:
         clusters = [stack.enter_context(TreeCluster(Tree(ROOT), folder / name)) for name in ("few", "many")]
-        payers = [Payer(cluster, count) for cluster, count in zip(clusters, (FEW, MANY), strict=True)]
+        payers = [Payer(cluster, count) for cluster, count in zip(clusters, counts, strict=True)]
         for payer in payers:
             payer.start()
         evidence, blocks = _pay_once(payers, folder), Blocks(int(time.time()) - 86_400)
-        print(f"  writing {MANY:,} payments", file=sys.stderr, flush=True)
+        print(f"  writing {counts[1]:,} payments", file=sys.stderr, flush=True)
         histories = _write_histories(payers, blocks)
         node = stack.enter_context(btcd.Btcd(folder / "btcd", btcd.FAUCET, more=[blocks.checkpoint]))
         for raw in blocks.raw:

@@ -127,6 +127,11 @@ class Btcd:
         outputs = [*[TxOut.from_address(sats, address)] * coins, TxOut.from_address(rest_sats, FAUCET)]
         return str(self("sendrawtransaction", Tx(2, 0, [coin], outputs).serialize(True).hex()))
 
+    def restart_faucet(self) -> None:
+        """Have `give` spend new rewards, on a chain whose blocks so far were not mined to `FAUCET`."""
+        self._rewards_given = self("getblockcount")
+        self.mine(101)
+
     def undo(self, height: int) -> None:
         """Invalidate the block at this height and all later ones."""
         self("invalidateblock", self("getblockhash", height))
