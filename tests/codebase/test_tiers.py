@@ -50,6 +50,15 @@ def test_each_journey_is_in_its_tier(tier):
         assert any(journeys.matches(pattern.partition("[")[0], nodeid) for nodeid in running), pattern
 
 
+@pytest.mark.parametrize("pattern", journeys.NEVER_QUICK)
+def test_a_test_that_only_looks_cheap_stays_out_of_the_quick_tier(pattern):
+    nodeid = next(nodeid for nodeid in functions() if f"/{pattern}" in nodeid)
+    sorter = Sorter(Run([Work("test", nodeid)], []))
+    sorter.add_cheap(Tier.quick)
+    sorter.add_cheap(Tier.ci)
+    assert sorter.tiers[nodeid] == costly.tier_of(nodeid, LISTED) == Tier.ci
+
+
 def test_every_long_setting_is_read_by_a_test():
     code = "".join(file.read_text() for file in TESTS.rglob("*.py"))
     assert [name for name in soak.LONG | soak.seeds() if f'environ.get("{name}"' not in code] == []

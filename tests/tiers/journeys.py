@@ -64,6 +64,15 @@ CI = (
 )
 """`ci` runs every match of each."""
 
+NEVER_QUICK = (
+    "test_bad_days.py::test_the_runs_are_not_idle",
+    "test_configs.py::test_nothing_goes_to_a_stranger_but_by_the_yes_of_two_owners",
+    "test_front_pages.py::test_every_troubleshooting_code_exists",
+    "test_simulator.py::test_liars_are_seen_by_name",
+    "test_stored_error_codes.py::",
+)
+"""These look cheap in a run of all tests, where others have filled their caches. Alone, each takes many seconds."""
+
 UNORDERED = "test_unattended.py::"
 """These tests share running processes, but none needs an earlier one: each makes its own wallet."""
 

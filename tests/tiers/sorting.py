@@ -54,7 +54,7 @@ class Sorter:
         }
         sharers = Counter(work for works in needed.values() for work in works)
         for test, works in needed.items():
-            is_allowed = tier > Tier.quick or not any(map(_needs_more_than_a_clone, works))
+            is_allowed = tier > Tier.quick or _may_be_quick(test, works)
             if is_allowed and sum(work.cost_s / sharers[work] for work in works) < limit_s:
                 self.add(test, tier)
 
@@ -103,6 +103,11 @@ def _earlier_steps(tests):
             for at, test in enumerate(story):
                 earlier[test] += story[:at]
     return earlier
+
+
+def _may_be_quick(test, works):
+    is_barred = any(journeys.matches(pattern, test.name) for pattern in journeys.NEVER_QUICK)
+    return not is_barred and not any(map(_needs_more_than_a_clone, works))
 
 
 def _needs_more_than_a_clone(work):
