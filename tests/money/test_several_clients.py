@@ -85,8 +85,8 @@ class Pair:
 def pair(home: Home, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Iterator[Pair]:
     made = Pair(Pocket(home, monkeypatch, capsys))
     monkeypatch.setattr(ClientSession, "line", lambda _: made.line())
-    for module in ("assent._client.activity", "assent._client.signing.closing"):
-        monkeypatch.setattr(f"{module}.now", lambda: home.world.now)
+    for clock in ("assent._client.activity.system_clock", "assent._client.signing.closing.now"):
+        monkeypatch.setattr(clock, lambda: home.world.now)
     yield made
     made.laptop_withdraws()
 
