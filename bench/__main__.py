@@ -30,6 +30,7 @@ PARTS = (
     "dashboard",
     "electrum",
     "service",
+    "withdrawals",
     "wallet",
     "swaps",
     "routes",
@@ -45,6 +46,7 @@ PARTS = (
     "joining",
     "phone",
 )
+WITH_ROWS = ("speed", "withdrawals", "channels")
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 
@@ -64,8 +66,8 @@ def tables_of(part: str) -> Callable[[], Iterator[Table]]:
         raise ValueError(f"no such part: {name} (there are {', '.join(PARTS)})")
     if not chosen:
         return lambda: importlib.import_module(f"bench.{name}").tables()
-    if name not in ("speed", "channels"):
-        raise ValueError(f"the rows of {name} cannot be chosen; only those of speed and channels can")
+    if name not in WITH_ROWS:
+        raise ValueError(f"the rows of {name} cannot be chosen; only those of {', '.join(WITH_ROWS)} can")
     module = importlib.import_module(f"bench.{name}")
     rows = chosen.split(",")
     if unknown := [row for row in rows if row not in module.ROWS]:
@@ -81,7 +83,7 @@ def main() -> int:
         nargs="*",
         metavar="PART",
         help=f"any of {', '.join(PARTS)}; all if none is named. "
-        "speed:ROW,ROW or channels:ROW,ROW measures only those rows",
+        f"PART:ROW,ROW measures only those rows, for {', '.join(WITH_ROWS)}",
     )
     parser.add_argument(
         "--json",

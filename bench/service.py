@@ -13,7 +13,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -151,17 +151,29 @@ def mining(node: btcd.Btcd) -> Iterator[None]:
         miner.join()
 
 
-@contextmanager
-def exchange(cluster: TreeCluster, node: btcd.Btcd) -> Iterator[Exchange]:
-    """Start a cluster with a funded wallet, and its wallet service with the default limits."""
+def start_with_wallet(cluster: TreeCluster) -> None:
+    """Start a cluster, and make the wallet `bench`."""
     cluster.create()
     cluster.accept_roster()
     cluster.start(COORDINATOR, *cluster.nodes)
     cluster.make_wallet("bench", THRESHOLD)
-    node.give(str(cluster.run(CLIENT, "receive").need()["address"]), 2_000_000, COINS)
+
+
+@contextmanager
+def exchange(cluster: TreeCluster, node: btcd.Btcd, coins: int = COINS) -> Iterator[Exchange]:
+    """Start a cluster with a funded wallet, and its wallet service with the default limits."""
+    start_with_wallet(cluster)
+    node.give(str(cluster.run(CLIENT, "receive").need()["address"]), 2_000_000, coins)
     node.mine(1)
+    with served(cluster, node.where, [node.process.pid]) as program:
+        yield program
+
+
+@contextmanager
+def served(cluster: TreeCluster, chain: str, btcd_pids: Sequence[int] = ()) -> Iterator[Exchange]:
+    """Run the wallet service of a started cluster, with the peer at `chain` as its backend."""
     datadir, port = DataDir(cluster.datadir(CLIENT), "regtest"), free_port()
-    datadir.config_file.write_text(f"{datadir.config_file.read_text()}chain: {node.where}\n")
+    datadir.config_file.write_text(f"{datadir.config_file.read_text()}chain: {chain}\n")
     cluster.run(CLIENT, "balance").need()
     cluster.run(CLIENT, "service", "configure", "--http", f"127.0.0.1:{port}", "--batch-every", "2s").need()
     token = cluster.run(CLIENT, "token", "create", "exchange", "--scope", "read,pay", passphrase=True).need()
@@ -170,7 +182,7 @@ def exchange(cluster: TreeCluster, node: btcd.Btcd) -> Iterator[Exchange]:
         pids = {
             "service": [process_at(datadir.control_socket)],
             "cluster": [process.pid for process in cluster.running.values()],
-            "btcd": [node.process.pid],
+            "btcd": list(btcd_pids),
             "callers": [os.getpid()],
         }
         yield Exchange(port, str(token["token"]), "bench", pids=pids)

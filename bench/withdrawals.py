@@ -1,0 +1,253 @@
+"""The wallet service beside that of release 14: with a Core-like peer, many coins, btcd, and waiting approvals.
+
+Each release has a cluster and a peer of its own, and they take turns. This needs Linux.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from statistics import median
+from typing import TypeVar
+from unittest import mock
+
+from worlds import btcd
+from worlds.core_peer import TRICKLE_S
+from worlds.slow_link import SlowLink
+
+from assent._client.payments.authority import Authority
+from assent._client.payments.queued import draft_next
+from assent._client.payments.request_share import RequestShare
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, synced_wallet
+from assent.cli.known_wallet import known_wallet
+from assent.demo.local_cluster import CLIENT
+from assent.events import ignore
+from bench.core_like import FundingPeer
+from bench.living import THRESHOLD
+from bench.release import ROOT, checked_out
+from bench.service import COINS, Exchange, cpu_ms, exchange, served, start_with_wallet
+from bench.speed import Row, Tree, TreeCluster
+from bench.table import Table
+from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import process_at
+from cluster.process.party import opened, unseal_seed
+from cluster.protocol.keys.sealed import passphrase_bytes
+from taproot import WalletPath
+
+RELEASE_14 = "23eea9fa"
+ROUND_TRIP_S = 0.08
+TURNS = 3
+
+_Result = TypeVar("_Result")
+
+
+@contextmanager
+def beside_peer(
+    cluster: TreeCluster, coins: int, round_trip_s: float = 0.0, trickle_s: float = 0.0
+) -> Iterator[tuple[Exchange, SlowLink]]:
+    """Run a wallet service whose backend is a Core-like peer, and warm it up with one withdrawal."""
+    start_with_wallet(cluster)
+    wallet = known_wallet(DataDir(cluster.datadir(CLIENT), "regtest"), "").wallet.public
+    with FundingPeer() as peer, SlowLink(peer.place[1], round_trip_s) as link:
+        peer.trickle_s = trickle_s
+        scripts = [wallet.script(WalletPath(0, index)) for index in range(COINS)]
+        peer.give([scripts[number % COINS] for number in range(coins)])
+        with served(cluster, link.where) as program:
+            program.withdraw(batch=False)
+            program.follow(1)
+            yield program, link
+
+
+def by_turns(programs: Sequence[Exchange], load: Callable[[Exchange], _Result]) -> list[list[_Result]]:
+    """Return each program's results of a load. The order changes with each turn."""
+    results: list[list[_Result]] = [[], []]
+    for turn in range(TURNS):
+        for side in (turn % 2, 1 - turn % 2):
+            results[side].append(load(programs[side]))
+    return results
+
+
+def row(name: str, sides: Sequence[Sequence[float]], bar: str = "") -> Row:
+    """Return the medians of both sides and of their ratios. `bar` is like `ratio >= 4` or `today <= 100`."""
+    ratios = [new / old for old, new in zip(*sides, strict=True) if old]
+    figures = {
+        "then": median(sides[0]),
+        "today": median(sides[1]),
+        "ratio": median(ratios) if ratios else None,
+    }
+    if not bar:
+        return name, *figures.values(), None, None
+    column, relation, limit = bar.split()
+    is_met = figures[column] >= float(limit) if relation == ">=" else figures[column] <= float(limit)
+    return name, *figures.values(), bar, "met" if is_met else "MISSED"
+
+
+def today(name: str, figure: float) -> Row:
+    return name, None, figure, None, None, None
+
+
+def core(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
+    """Run both sides at once, because release 14 only waits, for minutes."""
+
+    def measure(cluster: TreeCluster) -> tuple[list[float], list[float]]:
+        with beside_peer(cluster, COINS, ROUND_TRIP_S, TRICKLE_S) as (program, link):
+            before = link.connections
+            return [program.measure(40).per_minute], [link.connections - before]
+
+    with ThreadPoolExecutor(2) as pool:
+        rates, connections = zip(*pool.map(measure, clusters), strict=True)
+    yield row("40 by a Core-like peer: a minute", rates, "ratio >= 4")
+    yield row("40 by a Core-like peer: connections", connections, "today <= 4")
+
+
+def sustained(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
+    """Measure only this checkout, because release 14 would take twenty minutes."""
+    with beside_peer(clusters[1], COINS, ROUND_TRIP_S, TRICKLE_S) as (program, _):
+        yield today("400 by a Core-like peer: a minute", program.measure(400).per_minute)
+
+
+def lone_cpu_ms(program: Exchange) -> float:
+    return program.measure(5, callers=1).cpu_ms["service"]
+
+
+def coins(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
+    with ExitStack() as stack:
+        programs = [stack.enter_context(beside_peer(cluster, 20_000))[0] for cluster in clusters]
+        yield row("alone, 20,000 coins: service CPU, ms", by_turns(programs, lone_cpu_ms), "ratio <= 0.5")
+
+
+@contextmanager
+def beside_btcd(cluster: TreeCluster, count: int) -> Iterator[Exchange]:
+    with btcd.Btcd(cluster.root / "btcd", btcd.FAUCET) as node:
+        node.mine(104)
+        with exchange(cluster, node, count) as program:
+            program.measure(5, callers=1)
+            yield program
+
+
+def is_working(thread_stat: int) -> bool:
+    """Return True if a thread runs, or waits for a core or the disk."""
+    with suppress(ProcessLookupError):
+        return os.pread(thread_stat, 64, 0).rpartition(b") ")[2][:1] in (b"R", b"D")
+    return False
+
+
+def pauses_ms(program: Exchange) -> float:
+    """Return for how long all threads of the service, the cluster and btcd sleep in a lone withdrawal, by sampling."""
+    pids = [pid for name in ("service", "cluster", "btcd") for pid in program.pids[name]]
+    with ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        files = (file for pid in pids for file in Path(f"/proc/{pid}/task").glob("*/stat"))
+        threads = [stack.enter_context(file.open("rb")).fileno() for file in files]
+        run = pool.submit(program.measure, 10, callers=1)
+        samples = []
+        while not run.done():
+            samples.append(not any(map(is_working, threads)))
+            time.sleep(0.005)
+    return 60_000 / run.result().per_minute * sum(samples) / len(samples)
+
+
+def idle_cpu_ms(programs: Sequence[Exchange], seconds: float = 30.0) -> list[list[float]]:
+    """Return each service's CPU time for a second in which nothing happens."""
+    time.sleep(5)
+    before = {pid: cpu_ms(pid) for program in programs for pid in program.pids["service"]}
+    time.sleep(seconds)
+    return [[(cpu_ms(pid) - used_ms) / seconds] for pid, used_ms in before.items()]
+
+
+def alone(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
+    with ExitStack() as stack:
+        programs = [stack.enter_context(beside_btcd(cluster, COINS)) for cluster in clusters]
+        yield row("alone: pauses, ms", by_turns(programs, pauses_ms), "today <= 100")
+        sides = by_turns(programs, partial(Exchange.measure, count=10, callers=1))
+        yield row("alone: elapsed, ms", [[60_000 / run.per_minute for run in runs] for runs in sides])
+        yield row("alone: service CPU, ms", [[run.cpu_ms["service"] for run in runs] for runs in sides])
+        yield row("an idle second after them: service CPU, ms", idle_cpu_ms(programs), "ratio <= 1")
+
+
+def many(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
+    with ExitStack() as stack:
+        programs = [stack.enter_context(beside_btcd(cluster, 250 * TURNS)) for cluster in clusters]
+        sides = by_turns(programs, partial(Exchange.measure, count=200))
+    yield row("200 by btcd: a minute", [[run.per_minute for run in runs] for runs in sides], "ratio >= 1.2")
+    used_ms = [[run.cpu_ms["service"] for run in runs] for runs in sides]
+    yield row("200 by btcd: service CPU for each, ms", used_ms, "ratio <= 1")
+
+
+def draft_all(cluster: TreeCluster) -> None:
+    """Draft all queued payments, as commands would. The service itself asks for fewer at a time."""
+    datadir = DataDir(cluster.datadir(CLIENT), "regtest")
+    with opened(datadir, "client") as party, mock.patch.object(RequestShare, "check"):
+        keys = party.keys(unseal_seed(datadir, passphrase_bytes(f"the passphrase of {CLIENT}")))
+        client = ClientSession(ignore, party, keys, wallets_of_client(party))
+        with synced_wallet(ignore, datadir, KnownWallet.of(client.book.wallets["bench"]), party) as wallet:
+            queue = wallet.ledger.index.queue
+            while tokens := queue.tokens_to_draft():
+                if errors := draft_next(
+                    wallet, Authority.of(client, wallet.ledger.wallet_id), queue.to_draft(tokens[0])
+                ):
+                    raise errors.popitem()[1]
+
+
+def waiting(clusters: Sequence[TreeCluster], count: int = 500) -> Iterator[Row]:
+    """Measure only this checkout, because a cluster of release 14 cannot keep up with so many requests."""
+    cluster = clusters[1]
+    asking = "  - {name: others, when: {pays_only: anyone}, then: ask}\n"
+    cluster.profiles = {name: profile + asking for name, profile in cluster.profiles.items()}
+    with beside_peer(cluster, 2 * count) as (program, _):
+        for number in range(count):
+            outputs = [{"address": btcd.MINER, "sats": 10_000 + number}]
+            program.call("POST", "/payments", {"key": f"waiting{number}", "outputs": outputs})
+        draft_all(cluster)
+        for name in cluster.nodes:
+            while len(pending := cluster.node(name).pending()) < count:
+                time.sleep(5)
+        cluster.run(CLIENT, "stop").need()
+        cluster.run(CLIENT, "service", "run", "--background", passphrase=True).need()
+        pid = process_at(DataDir(cluster.datadir(CLIENT), "regtest").control_socket)
+        program.pids["service"] = [pid]
+        time.sleep(60)
+        yield today(f"{count} wait: service CPU of a restart and a minute, ms", cpu_ms(pid))
+        yield today(f"{count} wait: service CPU of a second, ms", idle_cpu_ms([program])[0][0])
+        for name in cluster.nodes[:THRESHOLD]:
+            cluster.approve(name, pending[-1].id)
+        began = time.monotonic()
+        program.follow(2)
+        yield today(f"{count} wait: from an approval to its broadcast, ms", 1000 * (time.monotonic() - began))
+
+
+ROWS = {
+    "core": core,
+    "sustained": sustained,
+    "coins": coins,
+    "alone": alone,
+    "many": many,
+    "waiting": waiting,
+}
+
+
+def tables(names: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
+    """Yield one table with the chosen rows."""
+    trees = Tree(checked_out(RELEASE_14)), Tree(ROOT)
+    rows: list[Row] = []
+    for name in names:
+        if name in ("alone", "many") and not btcd.program().exists():
+            rows.append((name, None, None, None, None, "skipped: needs `make peers`"))
+            continue
+        with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
+            clusters = [TreeCluster(tree, Path(folder, str(side))) for side, tree in enumerate(trees)]
+            rows += ROWS[name](list(map(stack.enter_context, clusters)))
+    yield Table(
+        name="withdrawals",
+        title=f"Withdrawals over HTTP until their broadcast, beside {RELEASE_14}",
+        columns=("withdrawals", "then", "today", "ratio", "bar", "result"),
+        rows=tuple(rows),
+        has_failed=any(cells[-1] == "MISSED" for cells in rows),
+    )
