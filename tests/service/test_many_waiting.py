@@ -13,8 +13,13 @@ from worlds.waiting import eventually
 from worlds.withdrawals import script_of
 
 import assent
+from assent._client.fees import Fee
+from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.plan import commit
+from assent._client.payments.starting import PaymentPlanner
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.errors import NoQuorum, Waiting
+from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.request_store import Quota
 from taproot import Network, script_to_address
 
@@ -43,16 +48,23 @@ def cluster(tmp_path_factory):
 
 
 def fill(wallet, prefix):
-    """Make COUNT payments wait at every node, each with its own coin, and return their keys."""
+    """Make COUNT payments wait at every node, each with its own coin, and return their keys.
+
+    They are stored for the service to request, as a phone's payments are. The last one is a command's.
+    """
     cluster, keys = wallet.cluster, [f"{prefix}{number}" for number in range(COUNT)]
     wallet.node.give(wallet.run("receive").need()["address"], 400_000, coins=COUNT + 1)
     wallet.node.mine(1)
-    with assent.Wallet.open(cluster.datadir(CLIENT), passphrase=PASSPHRASE, name=wallet.name) as payer:
-        for key in keys:
-            with pytest.raises((Waiting, NoQuorum)):
-                payer.pay(address_of(key), SATS, key=key, fee="2sat/vB")
+    cluster.stop_service()
+    with wallet.opened() as (client, synced):
+        authority = Authority.of(client, synced.ledger.wallet_id)
+        for key in keys[:-1]:
+            order = Order(PaymentKind.PAY, (output_of(script_of(key), SATS),), Fee(rate_kvb=2_000))
+            plan = PaymentPlanner(synced, order)
+            commit(synced, plan(), plan, authority, was_shown=False)
     cluster.start_service()
-    eventually(lambda: all(len(wallet.asked(node)) == COUNT for node in cluster.nodes), pause_s=1)
+    assert wallet.pay(address_of(keys[-1]), SATS).facts["outcome"] == "pending"
+    eventually(lambda: all(len(wallet.asked(node)) == COUNT for node in cluster.nodes), pause_s=COUNT / 50)
     return keys
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import Any
 
 from msgspec import msgpack
@@ -30,6 +31,9 @@ __all__ = ["PaymentIndex"]
 
 _HEX = re.compile(r"[0-9a-f]{1,64}")
 _REQUEST_DIGITS = 8
+
+_CACHED, _CACHED_BYTES = 1_024, 4_096
+"""A command loads every open payment several times, so this many records of up to this size stay decoded."""
 
 _PAYMENT = f"""
 SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
@@ -79,7 +83,7 @@ class PaymentIndex:
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
         for body, number, stop, settled, next_intent, *queued in self._book.rows(_PAYMENT, payment_id):
-            record = decode(body, PaymentRecord)
+            record = _cached_payment(body) if len(body) <= _CACHED_BYTES else decode(body, PaymentRecord)
             return Payment(
                 record,
                 number,
@@ -251,6 +255,16 @@ class PaymentIndex:
             below = page[-1][0]
 
 
+@lru_cache(_CACHED)
+def _cached_payment(body: bytes) -> PaymentRecord:
+    return decode(body, PaymentRecord)
+
+
+@lru_cache(_CACHED)
+def _cached_attempt(body: bytes) -> AttemptRecord:
+    return decode(body, AttemptRecord)
+
+
 def _queued(body: bytes, stage: int, batch: bytes | None, is_revoked: int | None, obstacle: str) -> Queued:
     return Queued(
         decode(body, QueuedRecord), stage > Stage.UNSIGNED, batch or b"", bool(is_revoked), obstacle
@@ -273,7 +287,7 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         *request,
     ) = row
     return Attempt(
-        decode(body, AttemptRecord),
+        _cached_attempt(body) if len(body) <= _CACHED_BYTES else decode(body, AttemptRecord),
         number,
         stop and decode(stop, StopRecord),
         raw,
