@@ -29,13 +29,15 @@ MAX_WAIT_MS = 5_000
 class ProposalFanout:
     """Chooses which nodes get a signing request first. It tries the previous payment's signers before the others."""
 
-    def __init__(self, presence: Presence, choice: QuorumSelector, calls: NodeCalls) -> None:
+    def __init__(
+        self, presence: Presence, choice: QuorumSelector, calls: NodeCalls, news: PaymentNotifier
+    ) -> None:
         self._presence = presence
         self._choice = choice
         self._calls = calls
         self._last_signers: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
         self._patience_ms = PATIENCE_MS
-        self.news = PaymentNotifier()
+        self._news = news
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
         """Return the nodes to ask for a signature first: the previous payment's signers if online, else all nodes."""
@@ -50,7 +52,6 @@ class ProposalFanout:
             return
         if not self._agree(job, turn.now):
             self._last_signers.pop(_key(job), None)
-            self.news.before_asking(job.spared, turn)
             for node in sorted(job.spared):
                 self._calls.propose_first(job, node, turn)
             job.spared = frozenset()
@@ -76,7 +77,7 @@ class ProposalFanout:
             self._last_signers[_key(job)] = signers
         else:
             self._last_signers.pop(_key(job), None)
-        self.news.ended(job, final, turn)
+        self._news.ended(job, final, turn)
 
     def _agree(self, job: Job, now: Now) -> bool:
         """Return True if the nodes asked so far may be enough to sign the request. Any failure, timeout or

@@ -128,6 +128,11 @@ class ClosingHandler:
             for request_id in [i for i, closing in closings.items() if closing.until_ms < wall_ms]:
                 del closings[request_id]
 
+    def _awaits_proposal(self, closing: _Closing, node: bytes) -> bool:
+        """Return True if the request is still queued for a node, which would ignore a proof that came first."""
+        job = self._signing.jobs.whole.get(closing.topic.request_id)
+        return job is not None and node in job.unproposed
+
     def _window(self, client: bytes, node: bytes) -> Window:
         return self._windows.setdefault((client, node), Window(PLACES))
 
@@ -144,6 +149,7 @@ class ClosingHandler:
             closing
             for closing in readable
             if now_ms - closing.sent_at_ms.get(node, -FIRST_PAUSE_MS) >= FIRST_PAUSE_MS
+            and not self._awaits_proposal(closing, node)
             and not window.awaits(closing.topic.request_id, now_ms)
         )
         for closing in sorted(due, key=lambda closing: closing.sent_at_ms.get(node, 0))[:PER_ROUND]:

@@ -117,6 +117,7 @@ class Coordinator:
         self.wallet_requests = WalletForwarder()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox)
+        self.signing.sessions.send_rejections = self.people.send_rejections
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self._queries = QueryHandler(
             roster,

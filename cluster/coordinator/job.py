@@ -8,7 +8,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.coordinator.mailbox import Mail
 from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.activity import Activity, ActivityEntry
@@ -115,8 +114,8 @@ class Job:
     backoffs: dict[tuple[Kind, bytes, bytes], Backoff] = field(default_factory=dict)
     unproposed: set[bytes] = field(default_factory=set)
     """The nodes whose first proposal is still queued."""
-    rejections: tuple[Mail, ...] = ()
-    """The approvers' latest replies that are rejections."""
+    is_rejected: bool = False
+    """True if an approver's latest reply is a rejection."""
     approved_at_ms: dict[bytes, int] = field(default_factory=dict)
     ask_again_at_ms: dict[bytes, int] = field(default_factory=dict)
     untold: bool = False
@@ -151,7 +150,7 @@ class Job:
     @property
     def is_urgent(self) -> bool:
         """True for a rescue, and for a request that an approver rejects. Its pauses do not grow."""
-        return self.subject.claims_rescue or bool(self.rejections)
+        return self.subject.claims_rescue or self.is_rejected
 
     def is_new(self, now: Now) -> bool:
         """Return True if the request has just arrived from its client."""

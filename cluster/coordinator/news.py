@@ -10,10 +10,10 @@ from collections import deque
 from collections.abc import Container
 
 from cluster.coordinator.job import Job
-from cluster.coordinator.node_calls import send_proposal
 from cluster.protocol.machine.step import Now
-from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.kinds import Decision, Final, Kind
+from cluster.protocol.machine.turn import About, Turn
+from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose, SignedMessage
+from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 
 RUN = 3
 BATCH_MS = 250
@@ -23,6 +23,11 @@ MAX_BATCH = 16
 
 LATE = 64
 """The number of recent payments kept for resending to a node that was busy."""
+
+
+def send_proposal(about: About, request: SignedMessage, node: bytes, turn: Turn) -> int:
+    """Send a node a client's request, whatever its window, and return the size of the message."""
+    return len(turn.send_about(about, Kind.PROPOSE, node, Propose(request), life_ms=NONCE_LIFE_MS).letter)
 
 
 class PaymentNotifier:
@@ -82,7 +87,9 @@ class PaymentNotifier:
         """Schedule a retry for a node that was too busy to accept a notification, for example just after starting."""
         job = self._recent.get(request_id)
         if job is not None and node in job.spared:
-            self._late_ms[request_id, node] = now.monotonic_ms + wait_ms
+            backoff = job.backoff(Kind.FINAL, node)
+            backoff.sent(now.monotonic_ms, len(job.request.letter))
+            self._late_ms[request_id, node] = max(backoff.due_ms, now.monotonic_ms + wait_ms)
 
     def tick(self, turn: Turn) -> list[int]:
         """Send the notifications that are due, and return the times of the remaining ones."""

@@ -5,25 +5,22 @@ from __future__ import annotations
 from functools import partial
 
 from cluster.coordinator.job import Job, Session, State
+from cluster.coordinator.news import PaymentNotifier, send_proposal
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.send_queues import SendQueues, Traffic
 from cluster.protocol.machine.pacing import LONGEST_PAUSE_MS
 from cluster.protocol.machine.step import Now
-from cluster.protocol.machine.turn import About, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import NO_ID, Header, Kind, NonceRequest, Propose, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Header, Kind, NonceRequest
 from cluster.protocol.requests.approvals import NONCE_LIFE_MS
-
-
-def send_proposal(about: About, request: SignedMessage, node: bytes, turn: Turn) -> int:
-    """Send a node a client's request, whatever its window, and return the size of the message."""
-    return len(turn.send_about(about, Kind.PROPOSE, node, Propose(request), life_ms=NONCE_LIFE_MS).letter)
 
 
 class NodeCalls:
     """Paces the signing messages that a node must answer. Each may be asked for at any time, and goes when due."""
 
-    def __init__(self, presence: Presence) -> None:
+    def __init__(self, presence: Presence, news: PaymentNotifier) -> None:
+        self._news = news
         self._presence = presence
         self._proposals = SendQueues()
         self._nonce_requests = SendQueues()
@@ -94,6 +91,7 @@ class NodeCalls:
         if not is_wanted and node not in job.unproposed:
             return 0
         job.unproposed.discard(node)
+        self._news.before_asking((node,), turn)
         size = send_proposal(job, job.request, node, turn)
         _note_sent(job, Kind.PROPOSE, node, size, turn.now)
         return size

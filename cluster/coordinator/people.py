@@ -14,7 +14,8 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
 from cluster.coordinator.keygens import Keygens
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.coordinator.node_calls import send_proposal, traffic_of
+from cluster.coordinator.news import send_proposal
+from cluster.coordinator.node_calls import traffic_of
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.send_queues import SendQueues
 from cluster.coordinator.signing_replies import SigningReplies
@@ -280,19 +281,41 @@ class PeopleHandler:
         for reply in self._replies.get(job.request_id, {}).values():
             self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
+    def send_rejections(self, approved: Job, node: bytes, turn: Turn) -> None:
+        """Send a node that is about to sign the rejections that still wait for it, whatever its windows.
+
+        Those of other requests count too, since a rejection covers its transaction and its payees.
+        """
+        for request_id, replies in self._replies.items():
+            job = self._jobs.whole.get(request_id)
+            if job is None or not job.is_rejected or node not in job.nodes:
+                continue
+            if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
+                continue  # the node did not take this request
+            for reply in replies.values():
+                is_unsent = node not in reply.receipts and (job is approved or node not in reply.backoffs)
+                # A proposal would open a closed request at a node that never had it.
+                is_known = node in job.verdicts or job.state != State.CLOSED
+                if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):
+                    self._send_reply(node, job, reply, turn)
+
     def _relay(self, job: Job, turn: Turn) -> None:
         replies = self._replies.get(job.request_id, {})
-        job.rejections = tuple(reply for reply in replies.values() if not _body(reply).yes)
+        job.is_rejected = not all(_body(reply).yes for reply in replies.values())
         for person, reply in replies.items():
             for node in (member.identity for member in job.subject.wallet.charter.members):
                 if self._lacks(node, job, reply, turn):
-                    send, key = partial(self._send_reply, node, job, reply), reply.letter.signed.signature
+                    send, key = partial(self._send_queued, node, job, reply), reply.letter.signed.signature
                     self._relays.add(node, traffic_of(job, turn.now), person, key, send, turn)
 
-    def _send_reply(self, node: bytes, job: Job, reply: Mail, turn: Turn) -> int:
+    def _send_queued(self, node: bytes, job: Job, reply: Mail, turn: Turn) -> int:
         is_latest = self._replies.get(job.request_id, {}).get(reply.letter.header.sender) is reply
         if not is_latest or not self._lacks(node, job, reply, turn):
             return 0
+        return self._send_reply(node, job, reply, turn)
+
+    @staticmethod
+    def _send_reply(node: bytes, job: Job, reply: Mail, turn: Turn) -> int:
         size = 0 if node in job.verdicts else send_proposal(job, job.request, node, turn)
         size += len(turn.send_about(job, Kind.PERSON_RELAY, node, PersonRelay(reply.letter.signed)).letter)
         backoff = reply.backoffs.setdefault(node, Backoff())

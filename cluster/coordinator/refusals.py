@@ -79,8 +79,13 @@ class RefusalKeeper(Part):
             job.kept_verdicts[node] = count + 1
             request = job.request if len(job.request.letter) <= MAX_REQUEST_BYTES else None
             turn.store(KeptVerdictRecord(turn.now.wall_ms, message.signed, request), job.wallet_id)
-            for other in job.nodes:
-                self.show_to(other)
+            self._show_new(self._by_node[node][verdict.spend_id], job.nodes)
+
+    def _show_new(self, new: _Kept, nodes: tuple[bytes, ...]) -> None:
+        current = list(self._all())
+        for node in nodes:
+            if self._concerns(new.header, node):
+                self._unsent[node] = [new, *(kept for kept in self._unsent.get(node, ()) if kept in current)]
 
     def _is_news(self, header: Header, verdict: Verdict) -> bool:
         old = self._by_node.get(header.sender, {}).get(verdict.spend_id)

@@ -6,6 +6,7 @@ parties take turns, so no client's requests wait behind another's.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Hashable
 from enum import Enum, auto
 
@@ -14,6 +15,9 @@ from cluster.protocol.machine.window import Window
 
 PLACES = 16
 """How many messages of one queue may be unanswered."""
+
+NEWEST_EVERY = 4
+"""One of this many turns of a party goes to its newest message, which may be a cancellation behind a burst."""
 
 Send = Callable[[Turn], int]
 """Sends a queued message and returns its size, or returns 0 if it is no longer needed."""
@@ -31,13 +35,15 @@ class _Queue:
     def __init__(self) -> None:
         self.window = Window(PLACES)
         self.by_party: dict[bytes, dict[Hashable, Send]] = {}
+        self._turns = Counter[bytes]()
 
     def send(self, turn: Turn) -> None:
         now_ms = turn.now.monotonic_ms
         while self.by_party and self.window.has_room(now_ms):
             party = next(iter(self.by_party))
             waiting = self.by_party.pop(party)
-            key = next(iter(waiting))
+            self._turns[party] += 1
+            key = next(iter(waiting) if self._turns[party] % NEWEST_EVERY else reversed(waiting))
             send = waiting.pop(key)
             if waiting:
                 self.by_party[party] = waiting

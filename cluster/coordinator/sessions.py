@@ -6,7 +6,7 @@ set aside until it replies (see `cluster.coordinator.choice`), and every attempt
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
@@ -45,6 +45,9 @@ SESSION_LIFE_MS = 8_000
 
 class Sessions:
     """Runs the signing sessions of the coordinator's requests."""
+
+    send_rejections: Callable[[Job, bytes, Turn], None]
+    """Sends a node the approvers' rejections that it may lack. The coordinator sets this."""
 
     def __init__(
         self,
@@ -118,6 +121,7 @@ class Sessions:
         job.possible_since_ms = None
         for node in session.members:
             if node not in session.psigs:
+                self.send_rejections(job, node, turn)
                 self._replies.send_objections(job, node, turn)
                 job.backoff(Kind.ORDER, node, session.session_id).reset()  # plain keys repeat session ids
                 self._calls.order(job, session, node, turn)

@@ -15,6 +15,7 @@ from cluster.coordinator.fitting import BEHIND, COIN_BYTES, MISPLACED_ORDER, fau
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
+from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
@@ -75,10 +76,10 @@ class SigningHandler:
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
         self._replies = SigningReplies(presence)
-        self.calls = NodeCalls(presence)
+        self.news = PaymentNotifier()
+        self.calls = NodeCalls(presence, self.news)
         self.choice = choice = QuorumSelector(roster, presence)
-        self._asking = ProposalFanout(presence, choice, self.calls)
-        self.news = self._asking.news
+        self._asking = ProposalFanout(presence, choice, self.calls, self.news)
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies, self.calls)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._checked_at_ms: int | None = None
@@ -115,7 +116,7 @@ class SigningHandler:
         assert isinstance(message.body, Request)
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
         asked = self._asking.first(wallet, wallet.routes[message.body.leaf], turn.now)
-        self._asking.news.before_asking(asked, turn)
+        self.news.before_asking(asked, turn)
         was_sent = {node: self.calls.propose_unread(message, node, turn) for node in asked}
         self._asked[header.request_id] = (turn.now.monotonic_ms, was_sent)
 
@@ -224,7 +225,7 @@ class SigningHandler:
         if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
             if isinstance(message.body, Busy):
                 wait_ms = max(FIRST_PAUSE_MS, min(message.body.retry_after_ms, LONGEST_PAUSE_MS))
-                self._asking.news.busy(node, trace.request_id, wait_ms, turn.now)
+                self.news.busy(node, trace.request_id, wait_ms, turn.now)
             self._resend_final(trace.final, message, turn)
             return
         job = self.jobs.whole.get(message.header.request_id)
@@ -296,6 +297,8 @@ class SigningHandler:
             job.backoff(Kind.NONCE_REQUEST, node).reset()
         if verdict.decision is Decision.APPROVE:
             job.approved_at_ms[node] = turn.now.monotonic_ms
+            if job.subject.is_channel_payment:  # it gets no order from this handler
+                self.sessions.send_rejections(job, node, turn)
         else:
             self.sessions.lost(job, node, turn)
         if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
@@ -353,7 +356,7 @@ class SigningHandler:
         if self.jobs.unread:
             return turn.now.monotonic_ms
         self.jobs.sweep(turn.now.wall_ms)
-        late = self._asking.news.tick(turn)
+        late = self.news.tick(turn)
         jobs = self.jobs.open()
         now_ms = turn.now.monotonic_ms
         look_ms = min(LOOK_EVERY_MS + len(jobs), FIRST_PAUSE_MS)

@@ -15,7 +15,6 @@ from cluster.protocol.messages.kinds import (
     Kind,
     NodeStatus,
     PartlySigned,
-    PersonRelay,
     Status,
 )
 from cluster.protocol.messages.states import StatusState
@@ -84,9 +83,6 @@ class SigningReplies:
         objections = job.objections(turn.now)
         if objections is not None and self._presence.has_greeted(node):
             turn.send_about(job, Kind.ACTIVITY, node, objections)
-        for rejection in job.rejections:
-            if node not in rejection.receipts:
-                turn.send_about(job, Kind.PERSON_RELAY, node, PersonRelay(rejection.letter.signed))
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Send a client the rejection of its request, with `code` as the reason."""

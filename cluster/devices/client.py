@@ -48,6 +48,7 @@ from cluster.protocol.messages.kinds import (
     Request,
     SignedMessage,
     Status,
+    StatusQuery,
     WalletShown,
 )
 from cluster.protocol.messages.offline import BundleReply
@@ -301,8 +302,18 @@ class Client(InquiringDevice):
         self._following.reset()
 
     def _resend(self, turn: Turn) -> list[Outgoing]:
-        requests = (view.request for view in self._following.to_resend(self.coordinator, turn.now))
-        return [Outgoing(self.coordinator, request.letter, request.signature) for request in requests]
+        return self._ask_about(self._following.take_queued(self.coordinator, turn.now), turn)
+
+    def _ask_about(self, views: Sequence[SigningView], turn: Turn) -> list[Outgoing]:
+        """Query the status of requests. Return those that the coordinator may lack instead, for resending."""
+        again = []
+        for view in views:
+            if needs_resend(view, self.coordinator, turn.now.wall_ms):
+                again.append(Outgoing(self.coordinator, view.request.letter, view.request.signature))
+            else:
+                topic = Topic(view.subject.wallet.wallet_id, view.subject.request_id)
+                turn.send_about(topic, Kind.STATUS_QUERY, self.coordinator, StatusQuery("state"))
+        return again
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Poll the coordinator about open requests. Return the messages that it has not confirmed, for resending."""
@@ -310,21 +321,19 @@ class Client(InquiringDevice):
         self._repeat_inquiries(turn)
         unheard: list[SignedMessage] = []
         asked = []
-        for view in self._following.begin_round(self.coordinator, turn.now):
-            if needs_resend(view, wall_ms):
-                unheard.append(view.request)
-            else:
-                asked.append((view.subject.wallet.wallet_id, view.subject.request_id))
+        polled = self._following.begin_round(self.coordinator, turn.now)
+        again = self._ask_about(polled, turn)
         for subject, plan in self.keygen.items():
             if _needs_resend(plan, wall_ms):
                 unheard.append(plan.request)
             elif plan.wallet is None and plan.state not in {StatusState.FAILED, StatusState.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
         unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
-        # with nothing open, an empty query serves as a ping
-        for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:
+        if not asked and len(again) == len(polled):
+            asked.append((NO_ID, NO_ID))  # an empty query serves as a ping
+        for wallet_id, request_id in asked:
             self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
-        return [Outgoing(self.coordinator, message.letter, message.signature) for message in unheard]
+        return again + [Outgoing(self.coordinator, message.letter, message.signature) for message in unheard]
 
     def _handle(self, message: Message, turn: Turn) -> None:
         request_id = message.header.request_id
@@ -441,6 +450,12 @@ class Client(InquiringDevice):
         """Apply a request's status. A failure is final only if all coordinators report it or signed verdicts
         prove it.
         """
+        if (
+            status.codes == ("request-unknown",)
+            and view.state == StatusState.UNSENT
+            and self.coordinator in view.open_at
+        ):
+            return  # it lost the request while another coordinator was used, and is sent it again
         try:
             view.receive(status, now.wall_ms)
         except BadMessage:

@@ -188,7 +188,7 @@ class Device(ABC):
         """End the pauses before repeats, because a coordinator has returned or another one is used."""
 
     def _resend(self, turn: Turn) -> Iterable[Outgoing]:
-        """Return the signed messages for which answers have made room. Called after every event."""
+        """Like `_repeat`, for the messages for which answers have made room. Called after every event."""
         return ()
 
     def _stalls(self) -> bool:
@@ -240,8 +240,9 @@ class Device(ABC):
             again = tuple(self._repeat(turn))
             if self.coordinator in self._greetings.awaited:  # it sends no links until it is greeted
                 self._greet(turn)
+        again += tuple(self._resend(turn))
         step = turn.step(self._said_at_ms + REPEAT_MS)
-        return replace(step, send=(*step.send, *again, *self._resend(turn)))
+        return replace(step, send=(*step.send, *again))
 
     @staticmethod
     def _query(

@@ -13,16 +13,20 @@ from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.states import StatusState
 
 PLACES = 16
-"""How many requests that were sent again may be unanswered."""
+"""How many messages about requests without a status may be unanswered."""
 
 
-def needs_resend(view: SigningView, wall_ms: int) -> bool:
-    """Return True if the request must be resent. Once it has expired, only its status can be queried."""
-    return view.state == StatusState.UNSENT and view.asked.expires_at_ms >= wall_ms
+def needs_resend(view: SigningView, coordinator: bytes, wall_ms: int) -> bool:
+    """Return True if a coordinator may lack a request. Once that has expired, only its status can be queried.
+
+    A client that waits changes its coordinator twice a minute, and must not send its whole backlog each time.
+    """
+    is_unknown = view.state == StatusState.UNSENT and coordinator not in view.open_at
+    return is_unknown and view.asked.expires_at_ms >= wall_ms
 
 
 class Following:
-    """Sends a coordinator the requests that it may lack as fast as it answers, and polls the others in turn."""
+    """Asks a coordinator as fast as it answers about requests without a status, and polls the others in turn."""
 
     def __init__(self, views: Mapping[bytes, SigningView]) -> None:
         self._views = views
@@ -32,33 +36,37 @@ class Following:
         self._rescues = Polling(longest_ms=FIRST_PAUSE_MS)
 
     def begin_round(self, coordinator: bytes, now: Now) -> list[SigningView]:
-        """Return the requests to poll now, and queue the others that are due for `to_resend`."""
+        """Return the requests to poll now, and queue the others that are due for `take_queued`."""
         rescues, polled, unsent = [], [], []
         for request_id, view in self._views.items():
             if view.final is not None or view.state in ENDED:
                 continue
             if view.subject.claims_rescue:
-                rescues.append(request_id)
-            elif not _may_lack(coordinator, view, now.wall_ms):
+                if view.backoff.is_due(now.monotonic_ms):
+                    rescues.append(request_id)
+            elif not _lacks_status(view, coordinator):
                 polled.append(request_id)
             elif view.backoff.is_due(now.monotonic_ms):
                 unsent.append(request_id)
         self._unsent = deque(sorted(unsent, key=lambda key: _turn_of(self._views[key], coordinator)))
         chosen = self._rescues.choose(rescues, now.monotonic_ms)
+        for view in (self._views[request_id] for request_id in chosen):
+            view.backoff.reset()
+            view.backoff.sent(now.monotonic_ms, _size(view, coordinator, now))
         chosen += self._polling.choose(polled, now.monotonic_ms)
         for request_id in chosen:
             self._views[request_id].asked_at.add(coordinator)
         return [self._views[request_id] for request_id in chosen]
 
-    def to_resend(self, coordinator: bytes, now: Now) -> list[SigningView]:
+    def take_queued(self, coordinator: bytes, now: Now) -> list[SigningView]:
         """Return the queued requests that the window allows."""
         views, now_ms = [], now.monotonic_ms
         while self._unsent and self._window.has_room(now_ms):
             request_id = self._unsent.popleft()
             view = self._views.get(request_id)
-            if view and needs_resend(view, now.wall_ms) and not self._window.awaits(request_id, now_ms):
-                view.backoff.sent(now_ms, len(view.request.letter))
-                self._window.sent(request_id, len(view.request.letter), now_ms)
+            if view and _lacks_status(view, coordinator) and not self._window.awaits(request_id, now_ms):
+                view.backoff.sent(now_ms, _size(view, coordinator, now))
+                self._window.sent(request_id, _size(view, coordinator, now), now_ms)
                 view.asked_at.add(coordinator)
                 views.append(view)
         return views
@@ -83,9 +91,12 @@ class Following:
             view.backoff.reset()
 
 
-def _may_lack(coordinator: bytes, view: SigningView, wall_ms: int) -> bool:
-    """A client that waits changes its coordinator twice a minute, and must not send its whole backlog each time."""
-    return needs_resend(view, wall_ms) and coordinator not in view.open_at
+def _lacks_status(view: SigningView, coordinator: bytes) -> bool:
+    return view.state in {StatusState.UNSENT, StatusState.ASKED_BEFORE} and coordinator not in view.open_at
+
+
+def _size(view: SigningView, coordinator: bytes, now: Now) -> int:
+    return len(view.request.letter) if needs_resend(view, coordinator, now.wall_ms) else 0
 
 
 def _turn_of(view: SigningView, coordinator: bytes) -> tuple[bool, int]:

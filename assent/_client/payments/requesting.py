@@ -228,7 +228,11 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
             is_current = connection.client.cluster.greeted and view.state not in _UNANSWERED
             return view.final is not None or is_current
 
-        connection.wait(lambda: all(map(is_answered, views)), _COLLECT_S)
+        answered = 0
+        while not connection.wait(lambda: all(map(is_answered, views)), _COLLECT_S):
+            before, answered = answered, sum(map(is_answered, views))
+            if answered <= before:
+                break
     refresh(wallet.ledger)
     _store_last_answers(client, wallet, views)
 

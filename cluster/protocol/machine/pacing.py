@@ -19,11 +19,12 @@ def transfer_ms(size: int) -> int:
 class Backoff:
     """The pause before a message is repeated. It doubles with each try, up to `longest_ms`."""
 
-    __slots__ = ("_first_ms", "_longest_ms", "due_ms", "pause_ms", "sent_ms")
+    __slots__ = ("_first_ms", "_longest_ms", "_transfer_ms", "due_ms", "pause_ms", "sent_ms")
 
     def __init__(self, first_ms: int = FIRST_PAUSE_MS, longest_ms: int = LONGEST_PAUSE_MS) -> None:
         self._first_ms = first_ms
         self._longest_ms = longest_ms
+        self._transfer_ms = 0
         self.pause_ms = 0
         self.due_ms = 0
         self.sent_ms: int | None = None
@@ -36,7 +37,8 @@ class Backoff:
         """Note that a message of `size` bytes was sent, and begin the next pause."""
         self.pause_ms = min(max(self._first_ms, 2 * self.pause_ms), self._longest_ms)
         self.sent_ms = now_ms
-        self.due_ms = now_ms + self.pause_ms + transfer_ms(size)
+        self._transfer_ms = transfer_ms(size)
+        self.due_ms = now_ms + self.pause_ms + self._transfer_ms
 
     def reset(self) -> None:
         """Go back to the first pause, after an answer or a reconnection.
@@ -45,7 +47,7 @@ class Backoff:
         """
         self.pause_ms = 0
         if self.sent_ms is not None:
-            self.due_ms = self.sent_ms + self._first_ms
+            self.due_ms = self.sent_ms + self._first_ms + self._transfer_ms
 
 
 class RateLimit:

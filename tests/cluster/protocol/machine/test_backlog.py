@@ -9,6 +9,7 @@ from worlds.policed import FRIENDS
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.verdicts import Verdicts
 from cluster.devices.client_views import SigningView
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.requests.request_store import Quota
@@ -136,21 +137,22 @@ def test_a_client_asks_about_all_its_requests_in_turn_and_five_a_second_at_most(
     world.log.clear()
     world.run(ms=70_000)
     asked = [sent for _, sent in world.log if sent.sender == "client"]
-    assert len(asked) <= 5 * 70
+    assert len(asked) <= 5 * 70 and not world.times(Kind.REQUEST)
     assert {header_of(sent.letter).request_id for sent in asked} >= {
         view.subject.request_id for view in views
     }
 
 
-def test_a_restarted_client_resumes_its_requests_as_fast_as_they_are_answered():
+@pytest.mark.parametrize(("state", "kind"), [("unsent", Kind.REQUEST), ("asked-before", Kind.STATUS_QUERY)])
+def test_a_restarted_client_resumes_its_requests_as_fast_as_they_are_answered(state, kind):
     world = BacklogWorld()
-    views = {view.subject.request_id: SigningView(view.asked) for view in world.fill(60)}
+    views = {view.subject.request_id: SigningView(view.asked, state) for view in world.fill(60)}
     world.restart("client")
     world.client.signing.update(views)
-    assert world.run(lambda: world.times(Kind.REQUEST))
-    assert len(world.times(Kind.REQUEST)) == 16
+    assert world.run(lambda: world.times(kind, by="client"))
+    assert len(world.times(kind, by="client")) <= 17
     assert world.run(lambda: all(view.state == "asking" for view in views.values()), ms=500)
-    assert len(world.times(Kind.REQUEST)) <= 60
+    assert len(world.times(kind, by="client")) <= 61
 
 
 def test_a_stream_of_new_requests_does_not_stop_the_repeat_of_a_lost_one():
@@ -178,10 +180,13 @@ def test_an_approvers_replies_cost_a_few_messages_each_and_only_a_rejection_keep
         assert len(world.times(kind, to=addressee, about=approved[0])) <= 7
 
 
-def test_a_rejection_reaches_a_signer_ahead_of_its_order_after_a_restart():
+@pytest.mark.parametrize("false_rescues", [0, 34])
+def test_a_rejection_reaches_a_signer_ahead_of_any_order_after_a_restart(false_rescues):
     delay = FRIENDS.replace("then: approve", "then: {wait: {delay: 1h, cancel: [treasurer]}}")
     world = BacklogWorld(delay, people={"ann": ("treasurer",)})
+    others = [world.ask(note="rescue") for _ in range(false_rescues)]
     view = world.ask()
+    others += [world.request(world.wallet, view.subject.psbt), *(world.ask(note="rescue") for _ in range(8))]
     world.run(ms=1_000)
     world.loses = lambda envelope: envelope.kind is Kind.PERSON_RELAY
     world.says("ann", view.subject.request_id, False)
@@ -191,9 +196,10 @@ def test_a_rejection_reaches_a_signer_ahead_of_its_order_after_a_restart():
     world.advance(2 * 3_600_000)
     world.run(ms=1_000)
     world.loses = lambda envelope: False
+    world.round_trip_ms = 400
     world.restart("coord")
-    assert world.run(lambda: not view.open)
-    assert view.state == "refused"
+    world.run(ms=12_000)
+    assert view.state == "refused" and not any(other.final for other in others)
 
 
 def test_a_client_at_its_quota_is_advised_to_let_a_node_ask_for_the_rescue():
@@ -204,3 +210,27 @@ def test_a_client_at_its_quota_is_advised_to_let_a_node_ask_for_the_rescue():
     world.run(ms=100)
     assert "assent rescue --node --listen" in verdicts.events(rescue)[0].describe()
     assert "assent rescue --node --listen" in str(outcome_error(rescue, verdicts, "", heard=True))
+
+
+def test_the_newest_request_passes_a_burst_and_a_closing_never_passes_its_proposal():
+    world = BacklogWorld()
+    world.round_trip_ms = 2_000
+    withdrawn = [world.ask() for _ in range(80)][50]
+    small = world.ask(SMALL_SATS)
+    closed = [withdrawn.subject.request_id]
+    world.perform(
+        "client", world.client.close_requests(world.wallet.wallet_id, closed, world.now, world.entropy())
+    )
+    assert world.run(lambda: small.final, ms=9_000)
+    world.run(ms=6_000)
+    proposed, proven = (
+        world.times(kind, to="node0", about=withdrawn) for kind in (Kind.PROPOSE, Kind.CLOSE_RELAY)
+    )
+    assert proposed[0] <= proven[0]
+
+
+def test_a_reconnection_leaves_a_large_message_the_time_to_arrive():
+    backoff = Backoff()
+    backoff.sent(0, 480_000)
+    backoff.reset()
+    assert not backoff.is_due(9_600) and backoff.is_due(12_000)
