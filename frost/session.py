@@ -67,13 +67,21 @@ class SignerSession:
         """True once the nonce has been used or wiped, so that the session can no longer sign."""
         return self._secnonce.is_spent
 
-    def sign(self, signers: SignerSet, pubnonces: Mapping[int, bytes], *, self_check: bool = True) -> bytes:
+    def sign(
+        self,
+        signers: SignerSet,
+        pubnonces: Mapping[int, bytes],
+        *,
+        self_check: bool = True,
+        read: Callable[[bytes, int], tuple[Point, Point]] = read_pubnonce,
+    ) -> bytes:
         """Return this signer's partial signature (32 bytes). The nonce is consumed even if the call fails.
 
         Args:
             pubnonces: exactly one per signer, by id, including this signer's own. Blame is reliable only if the
             caller has authenticated each nonce.
             self_check: see `frost.sign`.
+            read: see `CoordinatorSession.open`.
 
         Raises:
             SessionStateError: the nonce has been spent.
@@ -90,7 +98,7 @@ class SignerSession:
             if pubnonces[share.signer_id] != self.pubnonce:
                 raise ProtocolError("this signer's own pubnonce was altered", coordinator=True)
             own = secnonce.points
-            points = [own if i == share.signer_id else read_pubnonce(pubnonces[i], i) for i in signers.ids]
+            points = [own if i == share.signer_id else read(pubnonces[i], i) for i in signers.ids]
             values = derive_values(signers, self._tweak_ctx, aggregate(points), self._msg)
             check = values if self_check else None
             return sign_with_values(secnonce, share.secshare, share.signer_id, values, check=check)

@@ -7,6 +7,7 @@ send them: one sequence for each signer, in the order of the signers' ids, with 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 from curve import Scalar, Tweak
 from frost.errors import InvalidContributionError
@@ -20,6 +21,9 @@ KeyTask = tuple[KeyPath, bytes]
 """The path of a key, and the digest that it signs by BIP 445."""
 
 BySigner = Sequence[Sequence[bytes]]
+
+read_nonce = lru_cache(maxsize=512)(read_pubnonce)
+"""Parses a public nonce once, for its check and for its signature."""
 
 
 def scaled_key(key: ThresholdKey, factor: Scalar | None) -> ThresholdKey:
@@ -37,7 +41,7 @@ def check_nonces(signers: Sequence[int], nonces: BySigner, count: int) -> None:
     _check_counts("pubnonce", signers, nonces, count)
     for signer_id, pubnonces in zip(signers, nonces, strict=True):
         for pubnonce in pubnonces:
-            read_pubnonce(pubnonce, signer_id)
+            read_nonce(pubnonce, signer_id)
 
 
 def combine_signatures(
@@ -58,6 +62,7 @@ def combine_signatures(
             tweaks=path.tweaks,
             msg=digest,
             pubnonces={i: sent[position] for i, sent in zip(signers, nonces, strict=True)},
+            read=read_nonce,
         )
         for signer_id, sent in zip(signers, parts, strict=True):
             session.add(signer_id, sent[position])

@@ -35,6 +35,7 @@ _CURRENCIES = {Network.MAINNET: "bc", Network.TESTNET4: "tb", Network.SIGNET: "t
 _NETWORKS = {currency: network for network, currency in _CURRENCIES.items()}
 _PICO_BTC = {"": 10**12, "m": 10**9, "u": 10**6, "n": 10**3, "p": 1}
 _TIME_WORDS, _SIGNATURE_WORDS, _CHECKSUM_WORDS, _MAX_FIELD_WORDS = 7, 104, 6, 1023
+_SCHEME = re.compile("lightning:(//)?", re.IGNORECASE)
 _FORM = re.compile(rf"(ln(bcrt|bc|tbs|tb)(?:([1-9][0-9]{{0,19}})([munp]?))?)1([{_ALPHABET}]{{117,}})")
 
 Fields = tuple[tuple[str, str], ...]
@@ -81,7 +82,8 @@ def bytes_words(data: bytes) -> str:
 
 def unwrapped(typed: str) -> str:
     """Return an invoice or an offer without white space and `lightning:`."""
-    return re.sub(r"^lightning:(//)?", "", "".join(typed.split()), flags=re.IGNORECASE)
+    text = "".join(typed.split())
+    return text[scheme.end() :] if (scheme := _SCHEME.match(text)) else text
 
 
 def decode(text: str) -> Decoded:

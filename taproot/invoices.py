@@ -122,6 +122,7 @@ def _checked(fields: bolt11.Fields) -> dict[str, str]:
     return first
 
 
+@lru_cache(maxsize=32)  # payees use only a few sets
 def _check_features(features: int) -> None:
     from btclib_wallet.bolt9 import unknown_even_bits, unmet_dependencies
 

@@ -41,7 +41,10 @@ def pay(group: Group, state: State, step: Pay) -> State:
         return state
     check_payment_verdicts(group, payment, step.verdicts)
     check_one_of_hash(state, payment)
-    return _with(state, Paying(payment, is_approved=True))
+    approved = Paying(payment, is_approved=True)
+    return (
+        replace(state, payments=(*state.payments[:-1], approved)) if held is None else _with(state, approved)
+    )
 
 
 def has_entered(state: State, payment: Payment) -> bool:
@@ -64,7 +67,7 @@ def check_new(state: State, payment: Payment) -> None:
 
 def check_one_of_hash(state: State, payment: Payment) -> None:
     """Raise Refusal for a second approved payment of one hash. The first one's preimage would take its HTLCs."""
-    if any(held.is_approved and held.payment.payment_hash == payment.payment_hash for held in state.payments):
+    if payment.payment_hash in [held.payment.payment_hash for held in state.payments if held.is_approved]:
         raise Refusal(Tag.ONCE, "another payment of this invoice is in progress")
 
 
@@ -87,7 +90,7 @@ def end(state: State, step: End) -> State:
     if held is None:
         raise Refusal(Tag.PAYMENT_ENDED, f"payment {_name(step.payment.id)} is not in the log")
     check_result(held, step)
-    return replace(state, payments=tuple(other for other in state.payments if other is not held))
+    return replace(state, payments=tuple([other for other in state.payments if other is not held]))
 
 
 def check_result(held: Paying, step: End) -> None:

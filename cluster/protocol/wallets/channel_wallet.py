@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from typing import NamedTuple, TypeVar
 
 from cluster.protocol.wallets.charter import FROST_SCHEME, Charter
@@ -37,7 +38,12 @@ class Fitness(NamedTuple):
 
 def channel_spec(charter: Charter) -> ChannelSpec | None:
     """Return what a channel wallet's charter says about channels, or None for any other wallet."""
-    match = _SUFFIX.fullmatch(charter.spec) if charter.scheme == FROST_SCHEME else None
+    return _parsed(charter.spec) if charter.scheme == FROST_SCHEME else None
+
+
+@lru_cache(maxsize=64)  # a member needs it for every order
+def _parsed(spec: str) -> ChannelSpec | None:
+    match = _SUFFIX.fullmatch(spec)
     return None if match is None else ChannelSpec(match[1], int(match[2]), bytes.fromhex(match[3]))
 
 

@@ -47,8 +47,8 @@ class _Wallet:
         return (booked for booked in self.open.values() if not PAYMENT_LENT.get(booked))
 
     def open_before(self, at_ms: int) -> Iterator[Paid]:
-        old = (booked for booked in self.budgeted() if booked.budget_ms < at_ms)
-        return (_row(booked) for booked in old if not self.is_over(booked))
+        old = (booked for booked in self.open.values() if booked.budget_ms < at_ms)
+        return (_row(booked) for booked in old if not PAYMENT_LENT.get(booked) and not self.is_over(booked))
 
 
 class PaidByChannel:
@@ -64,7 +64,9 @@ class PaidByChannel:
         self._keeps: tuple[Mapping[bytes, int], frozenset[bytes]] = {}, frozenset()
 
     def _of(self, wallet_id: bytes) -> _Wallet:
-        return self._wallets.setdefault(wallet_id, _Wallet())
+        if wallet_id not in self._wallets:
+            self._wallets[wallet_id] = _Wallet()
+        return self._wallets[wallet_id]
 
     def open_of(self, wallet_id: bytes) -> Mapping[bytes, PaymentBooked]:
         """Return a wallet's payments whose end this node has not seen, by request id, oldest first."""

@@ -25,7 +25,7 @@ from lightning.keys import Role, base_path
 from lightning.log.state import Signers
 from lightning.node_key import identity_label
 from lightning.preimages import InvoiceLock, invoice_label
-from lightning.signing import BySigner, KeyTask, check_nonces, scaled_key
+from lightning.signing import BySigner, KeyTask, check_nonces, read_nonce, scaled_key
 from lightning.values import Refusal, digest
 
 EXIT: Final = "exit"
@@ -333,7 +333,7 @@ def _sign_task(share: KeyShare, secnonce: SecNonce, task: KeyTask, pubnonces: di
     try:
         own = share if scaled is None else KeyShare(key, share.signer_id, scaled)
         session = SignerSession(own, tweaked_key(key.thresh_pk, path.tweaks), msg, secnonce)
-        return session.sign(key.signers(list(pubnonces)), pubnonces)
+        return session.sign(key.signers(list(pubnonces)), pubnonces, read=read_nonce)
     finally:
         if scaled is not None:
             scaled.wipe()

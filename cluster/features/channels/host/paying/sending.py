@@ -113,6 +113,8 @@ class Sending:
         self._freed_at_ms = 0
         self._lines = lines
         self._has_jam = False
+        self._was_full = False
+        """True if a queue found no free slot. The log then looks again after each entry, and once a second."""
         self._aside_since_ms: dict[bytes, int] = {}
         self.stuck: set[bytes] = set()
         """The payments whose clients are told unasked that they leave their places to others."""
@@ -138,7 +140,7 @@ class Sending:
         if self._has_choice():
             self._make_space()
             self._tell_stuck()
-        if any(attempts.is_waiting for attempts in self._attempts.values()):
+        if not self._was_full and any(attempts.is_waiting for attempts in self._attempts.values()):
             self._wallet.log.wake()
 
     def fill(self, state: State, usable: Usable) -> list[Outgoing]:
@@ -158,6 +160,7 @@ class Sending:
                 self._attempts.pop(pending.id, None)
             elif pending.progress is Progress.SENDING:
                 htlcs += self._advance(pending, held, room)
+        self._was_full = len(self._attempts) > MAX_HTLCS and room.is_full
         return htlcs
 
     def dropped(self, htlc: Outgoing, refusal: Refusal) -> None:
