@@ -24,7 +24,9 @@ from policy.profile.wording import sats
 ASLEEP_AFTER_MS = 15_000
 
 HEARD_MS, ANSWER_MS = 1_000, 2_000
-"""A roll call skips the members that were heard this recently, and gives the others this long."""
+"""A roll call skips the members heard this recently, and gives the others this long beyond the round trip."""
+
+MAX_ROUND_TRIP_MS = 3_000
 
 _MAX_RATE_KVB = 2**32
 """Keeps the sums that follow from a reported rate within the bounds of a status."""
@@ -45,6 +47,11 @@ class Members:
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
         """The shared view by channel and reporting members, until one of them reports other views."""
+
+    @property
+    def round_trip_ms(self) -> int:
+        """What slow links add to the time after which an answer is overdue."""
+        return min(self.signer_order.round_trip_ms, MAX_ROUND_TRIP_MS)
 
     def take_report(self, member: int, report: Report) -> None:
         """Keep a member's report, and those of its verdicts that are valid."""
@@ -167,11 +174,11 @@ class Members:
 
     def is_call_open(self) -> bool:
         """Return True if fewer than w members have answered, and enough still may."""
-        return len(self._present(0)) < self._group.w <= len(self._present(ANSWER_MS))
+        return len(self._present(0)) < self._group.w <= len(self._present(ANSWER_MS + self.round_trip_ms))
 
     def silence(self) -> Refusal | None:
         """Return whom to start, if fewer than w members are awake and answer."""
-        present = self._present(ANSWER_MS)
+        present = self._present(ANSWER_MS + self.round_trip_ms)
         return self.too_few(self._group.w, present) if len(present) < self._group.w else None
 
     def _present(self, grace_ms: int) -> list[int]:

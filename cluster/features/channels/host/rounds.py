@@ -33,9 +33,6 @@ from lightning.values import Refusal
 RESEND_MS = 2_000
 """How long an answer is overdue before its order is repeated."""
 
-MAX_ROUND_TRIP_MS = 3_000
-"""The most that slow links add to that."""
-
 ROUND_MS = 15_000
 """How long members have to answer. It is well below the minute after which lnd gives up on a connection."""
 
@@ -187,7 +184,7 @@ class Rounds:
         asked = set(range(self._group.n) if members is None else members)
         outcomes = [Answers[_R](set(asked)) for _ in orders]
         open_ones, inbox = dict(enumerate(outcomes)), Inbox()
-        pause_ms = RESEND_MS + min(self._members.signer_order.round_trip_ms, MAX_ROUND_TRIP_MS)
+        pause_ms = RESEND_MS + self._members.round_trip_ms
         sendings = 0
         reachable = [-1]  # so that the first pass looks at every round
         send_at_ms = started_ms = self._context.now_ms

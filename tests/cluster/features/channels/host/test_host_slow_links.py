@@ -48,6 +48,7 @@ def test_a_channel_opens_pays_and_closes_over_slow_links(round_trip_ms, sent):
     assert world.timed_payment("out") <= 9 * round_trip_ms and world.timed_payment("in") <= 9 * round_trip_ms
     proposed = [order for order in sent if isinstance(order, Propose)]
     assert len(set(proposed)) == len(proposed) and kinds(sent)[AskNonces] == kinds(sent)[SignCommitment] > 0
+    assert not any(news.lacks_members for news in world.news)
     world.close()
     assert world.finish().view.ending is Ending.MUTUAL
 
