@@ -32,6 +32,8 @@ class HostNews:
     has_verdicts: bool = False
     """True if a view in `undecided` has been updated since the reader cleared this."""
     polling: Polling = field(default_factory=Polling)
+    reconnections: int = 0
+    """How often a coordinator has returned, so that news may have been lost."""
 
     def ask(self, turn: Turn) -> None:
         """Ask for the verdicts on the requests whose turn it is."""

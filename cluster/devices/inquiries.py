@@ -98,6 +98,7 @@ class InquiringDevice(Device):
         self._exchanges.reset()
         if self.host_news is not None:
             self.host_news.polling.reset()
+            self.host_news.reconnections += 1
 
     def _repeat_inquiries(self, turn: Turn) -> None:
         if self.search is not None:  # its pause cannot grow, since the nodes' lists are fresh for only 5 s

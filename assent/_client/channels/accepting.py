@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from assent._client.channels.books import check_can_deal, ensure_book, needs_book
 from assent._client.channels.dealing.sizes import BookSize
+from assent._client.channels.following import poll_pause_s
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer, parse_address
@@ -28,7 +29,7 @@ __all__ = ["Accepting", "Invitation", "accept_channels", "parse_invitation", "pe
 
 USUAL_SATS = 1_000_000
 
-_TRY_S, _POLL_S = 150.0, 0.3
+_TRY_S = 150.0
 _WILDCARDS = ("0.0.0.0:", "[::]:")
 
 
@@ -171,13 +172,14 @@ def _local(address: str) -> str:
 
 
 def _change(link: HostLink, asked: AcceptChannels) -> Status:
-    request_id, deadline = os.urandom(32), time.monotonic() + _TRY_S
+    request_id = os.urandom(32)
+    started = time.monotonic()
     while (refused := (status := link.ask(Request(asked), request_id)).refused) is not None:
         if refused.tag != TRIAL_RUNS:
             raise refusal_error(refused, "nothing was changed")
-        if time.monotonic() > deadline:
+        if time.monotonic() > started + _TRY_S:
             raise refusal_error(refused, "run this command again")
-        link.connection.wait(lambda: False, _POLL_S)
+        link.connection.wait(lambda: False, poll_pause_s(started))
     return status
 
 

@@ -25,7 +25,7 @@ from lightning.values import encode
 
 __all__ = ["CapacityWatch", "refresh_capacity"]
 
-_ANSWER_S = 2.0
+_ANSWER_S = 5.0
 _BUSY_EVERY_S, _IDLE_EVERY_S = 1.0, 20.0
 
 

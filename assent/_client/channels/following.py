@@ -13,9 +13,14 @@ from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.channels.protocol.requests import Status
 
-__all__ = ["LEAST_STEP_S", "Follower", "step_s"]
+__all__ = ["LEAST_STEP_S", "Follower", "poll_pause_s", "step_s"]
 
 LEAST_STEP_S = 5.0
+
+
+def poll_pause_s(started: float) -> float:
+    """Return the pause before the host is asked again. It grows with the wait since the monotonic time `started`."""
+    return min(3.0, 0.3 + (time.monotonic() - started) / 20)
 
 
 def step_s(most_s: float, wait_s: float, deadline: float) -> float:
@@ -45,9 +50,7 @@ class Follower:
             self.reported, left_s = event, deadline - time.monotonic()
             if is_done(info) or left_s <= 0:
                 return info
-            self.link.connection.wait(
-                lambda: False, min(left_s, 3.0, 0.3 + (time.monotonic() - started) / 20)
-            )
+            self.link.connection.wait(lambda: False, min(left_s, poll_pause_s(started)))
             self.status = self.link.ask()
 
     def _info(self) -> Channel:

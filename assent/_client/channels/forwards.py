@@ -48,8 +48,8 @@ class ForwardWatch:
             self._line.connection.wait(lambda: any(call.replies for call in self._calls.values()), left_s)
             if self.step():
                 end_s = time.monotonic() + timeout_s
-        for call in self._calls.values():
-            call.end()
+        while self._calls:
+            self._calls.popitem()[1].end()
 
     def step(self) -> bool:
         """Store the pages that have arrived. Return True if one had a new forward."""
@@ -85,9 +85,8 @@ class ForwardWatch:
         return bool(new)
 
     def _ask(self, host: bytes) -> None:
-        if host in self._calls:
-            self._calls[host].end()
-        self._calls[host] = self._line.send(AskForwards(self._cursor(host)), host)
+        if host not in self._calls or self._calls[host].older:
+            self._calls[host] = self._line.send(AskForwards(self._cursor(host)), host)
 
     def _cursor(self, host: bytes) -> ForwardCursor:
         rows = self._ledger.book.rows("SELECT count, msat, last FROM forward_list WHERE host = ?", host)

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from msgspec import Struct
 
 from assent._client.channels.books import restore_books
+from assent._client.channels.following import poll_pause_s
 from assent._client.channels.host_link import HostLink, host_link, refusal_error
 from assent._client.channels.host_search import known_change, known_host
 from assent._client.channels.invoices.receiving import ask_about_all
@@ -142,7 +143,8 @@ class _Change:
             answer = self.link.ask_about_host(asks, os.urandom(32), REQUEST_LIFE_MS)
             if answer.refused is not None:
                 raise refusal_error(answer.refused, _NOT_CHANGED)
-        least_s = time.monotonic() + FIRST_ANSWER_S
+        started = time.monotonic()
+        least_s = started + FIRST_ANSWER_S
         while not (self._is_named() and answer.is_host and answer.asked is None):
             if answer.trouble is not None and answer.trouble.tag == "channel-node-id" and not answer.is_host:
                 raise refusal_error(answer.trouble, f"{self.entry.name} cannot take over")
@@ -150,7 +152,7 @@ class _Change:
             is_shown = len(answer.shown) >= self.link.wallet.charter.t
             if time.monotonic() >= (deadline_s if is_shown else max(deadline_s, least_s)):
                 raise self._waiting(answer)
-            self.link.connection.wait(lambda: False, POLL_S)
+            self.link.connection.wait(lambda: False, poll_pause_s(started))
             answer = self.link.ask_about_host(AskHost())
         if answer.node_id is None and self.link.ask().state.channels:
             self.client.progress(HostWarned(_NO_KEY))

@@ -68,6 +68,11 @@ class NewsLine:
         """True if the host has greeted since it started."""
         return self.connection.client.has_greeted(self.host.identity)
 
+    @property
+    def connection_mark(self) -> object:
+        """A value that changes when the host was away or is another, so that news may have been lost."""
+        return self.host.identity, self.inbox.reconnections
+
     def former_hosts(self) -> set[bytes]:
         """Return the other coordinators that have greeted, if the host has ever changed."""
         others = self.connection.client.payees.carriers.keys() - {self.host.identity}

@@ -23,7 +23,7 @@ from assent._client.channels.books import (
 )
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import OpeningPlanned
-from assent._client.channels.following import LEAST_STEP_S, step_s
+from assent._client.channels.following import LEAST_STEP_S, poll_pause_s, step_s
 from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink, host_link
 from assent._client.channels.host_reliance import warn_if_host_needed
@@ -45,7 +45,7 @@ from taproot.choose import Draft
 
 __all__ = ["Opening", "Preparation"]
 
-_TRIAL_S, _ASK_EVERY_S, _REMIND_EVERY_S, _TRIAL_LIFE_MS = 180.0, 0.3, 30.0, 600_000
+_TRIAL_S, _REMIND_EVERY_S, _TRIAL_LIFE_MS = 180.0, 30.0, 600_000
 
 _MAX_UNSEEN_RATE_KVB = 100_000
 """The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
@@ -256,6 +256,7 @@ class Preparation:
         )
         lead = f"no channel was opened, no book was used, and {moved}"
         self._wallet.progress(TrialStarted())
+        started = time.monotonic()
         while (refused := link.ask(Request(trial), request_id, _TRIAL_LIFE_MS).refused) is not None:
             is_late = time.monotonic() >= deadline
             if refused.tag == NOT_READY and inputs:
@@ -275,7 +276,7 @@ class Preparation:
             if time.monotonic() >= slow_at:
                 slow_at += _REMIND_EVERY_S
                 self._wallet.progress(TrialSlow(round(deadline - time.monotonic())))
-            link.connection.wait(lambda: False, _ASK_EVERY_S)
+            link.connection.wait(lambda: False, poll_pause_s(started))
 
     # The funding.
 

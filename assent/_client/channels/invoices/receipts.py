@@ -94,9 +94,8 @@ class ReceiptWatch:
             yield replace(answer, invoices=tuple(items))
 
     def _ask(self, host: bytes) -> None:
-        if host in self._calls:
-            self._calls[host].end()
-        self._calls[host] = self._line.send(AskReceipts(self._cursor(host)), host)
+        if host not in self._calls or self._calls[host].older:
+            self._calls[host] = self._line.send(AskReceipts(self._cursor(host)), host)
 
     def _cursor(self, host: bytes) -> bytes:
         rows = self._ledger.book.rows("SELECT cursor FROM receipt_list WHERE host = ?", host)

@@ -41,9 +41,12 @@ _LATE_MS = 2 * 86_400_000
 _ASK_EVERY_S = 4.0
 """The host tells of a payment unasked, so asking only makes up for a lost message."""
 
+_LONGEST_PAUSE_S = 16.0
+"""The service's pause between two passes over the invoices doubles up to this, until a reconnection."""
+
 _NEXT_PAGE_S, _PAGE_S = 0.5, 5.0
 
-_LAST_ANSWER_S = 2.0
+_LAST_ANSWER_S = 3.0
 """How long the host gets for the question at the end of a wait."""
 
 
@@ -84,33 +87,50 @@ def _corrections(ledger: Ledger, arrived: Sequence[News]) -> list[PaymentAsks]:
 
 
 class InvoiceWatch:
-    """Asks about the unpaid invoices a page at a time, round and round, without waiting for the answers."""
+    """Asks about the unpaid invoices a page at a time, round and round, without blocking."""
 
     def __init__(self, ledger: Ledger, line: NewsLine) -> None:
         self._ledger, self._line = ledger, line
         self._after, self._ask_at = 0, 0.0
         self._call: HostCall | None = None
         self._correcting: list[HostCall] = []
+        self._pause_s = _ASK_EVERY_S
+        self._connection_mark = line.connection_mark
 
     @property
     def due_at(self) -> float:
         """The monotonic time of the next question. There is none without an unpaid invoice."""
-        return self._ask_at if self._call or self._ledger.index.invoices.watched(0, 1) else math.inf
+        ask_at = self._ask_at if self._connection_mark == self._line.connection_mark else 0.0
+        return ask_at if self._call or self._ledger.index.invoices.watched(0, 1) else math.inf
 
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, and ask the next question if it is due. Return True if a record was added."""
+        if self._connection_mark != self._line.connection_mark:
+            self._connection_mark = self._line.connection_mark
+            self._pause_s = _ASK_EVERY_S
+            self._ask_at = min(self._ask_at, time.monotonic() + _NEXT_PAGE_S)
         if time.monotonic() >= self._ask_at:
-            if self._call is not None:
-                self._call.end()
-            page = self._ledger.index.invoices.watched(self._after, MAX_BATCH)
-            self._call = self._line.send(AskInvoices(tuple(hash_ for _, hash_ in page))) if page else None
-            self._after = page[-1][0] if len(page) == MAX_BATCH else 0
-            self._ask_at = time.monotonic() + (_NEXT_PAGE_S if self._after else _ASK_EVERY_S)
+            self._ask_at = time.monotonic() + self._ask_next()
         if corrections := _corrections(self._ledger, arrived):
             for call in self._correcting:
                 call.end()
             self._correcting = list(map(self._line.send, corrections))
         return store_news(self._ledger, arrived)
+
+    def _ask_next(self) -> float:
+        """Ask for the next page unless the last one is under way, and return the pause in seconds."""
+        if self._call is not None:
+            if self._call.awaited == [self._line.host.identity]:
+                return _NEXT_PAGE_S
+            self._call.end()
+        page = self._ledger.index.invoices.watched(self._after, MAX_BATCH)
+        self._call = self._line.send(AskInvoices(tuple(hash_ for _, hash_ in page))) if page else None
+        self._after = page[-1][0] if len(page) == MAX_BATCH else 0
+        if self._after:
+            return _NEXT_PAGE_S
+        pause_s = self._pause_s
+        self._pause_s = min(2 * pause_s, _LONGEST_PAUSE_S) if page else _ASK_EVERY_S
+        return pause_s
 
 
 def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
@@ -172,7 +192,8 @@ def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceR
                 try:
                     _ask(wallet, line, (invoice.payment_hash,), max(left_s, least_s))
                 except PeerError as error:
-                    if error.code != "channel-host-unreachable" or time.monotonic() >= end_s:
+                    is_last = end_s - time.monotonic() < 1  # another question would only overrun the wait
+                    if error.code != "channel-host-unreachable" or is_last:
                         raise
                 ask_at = time.monotonic() + _ASK_EVERY_S
             store_news(ledger, line.take())

@@ -13,8 +13,9 @@ from contextlib import suppress
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.channels.payments.proofs import trouble_of
+from assent._client.channels.payments.repeats import FIRST_PAUSE_MS, LONGEST_PAUSE_MS, Repeats, key_of
 from assent._client.channels.payments.requests import expiry, next_to_request, request_or_stop
-from assent._client.channels.payments.results import store_results
+from assent._client.channels.payments.results import has_results, store_results
 from assent._client.channels.payments.verdicts import VerdictWatch
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.channel_index import Requested
@@ -39,8 +40,11 @@ from lightning.values import MAX_HTLCS
 
 __all__ = ["REPEAT_S", "PaymentDriver"]
 
-REPEAT_S = 4.0
-"""How often the open requests are sent again. The host forgets one that it has not stored after two minutes."""
+REPEAT_S = FIRST_PAUSE_MS / 1000
+"""How often a command repeats its one request, whose answer says what the payment waits for."""
+
+_GATHER_S = 1.0
+"""While the host has a queue, new requests wait this long to be stored and sent with the next results."""
 
 _ASK_READY_S = 2.0
 _MOST_BYTES = 400_000
@@ -68,12 +72,13 @@ class PaymentDriver:
         self._ledger, self._index = wallet.ledger, wallet.ledger.index
         self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
-        self._sent: set[tuple[bytes, bool]] = set()
+        self._repeats = Repeats(FIRST_PAUSE_MS if only else LONGEST_PAUSE_MS)
+        self._connection_mark = line.connection_mark
         self._held: set[bytes] = set()
         self._jams = Jams(self._index.channels, line)
         self._calls: dict[HostCall, list[Requested]] = {}
         self._question: HostCall | None = None
-        self._repeat_at = self._ask_at = 0.0
+        self._ask_at = self._stored_at = 0.0
         self.is_busy = False
         """True while an answer of the host is expected soon."""
         self.has_queue = False
@@ -94,14 +99,17 @@ class PaymentDriver:
         self._jams.hear(arrived)
         for said in (said for news in arrived for said in news.payments):
             (self._held.add if said.is_held else self._held.discard)(said.id)
-        if any(news.payments for news in arrived) or self._has_work():
-            with self._ledger.locked():
+        requested = self._requested()
+        if has_results(self._ledger, requested, arrived) or self._has_work():
+            # The index follows from the log, so one commit serves all that this step appends.
+            with self._ledger.locked(), self._ledger.book.writing():
                 has_stored = store_results(self._ledger, self._line, self._requested(), arrived)
                 has_stored |= self._store_requests()
                 Reporter(self._ledger).report_channels()
+            requested = self._requested()
+            self._stored_at = time.monotonic()
         if any(news.refused for news in arrived):
             self._note_refusals()
-        requested = self._requested()
         self._held &= {row.request_id for row in requested}
         self.is_busy = self._question is not None or any(row.progress != UNDECIDED for row in requested)
         queued = (row for row in requested if not row.is_paid and row.request_id not in self._held)
@@ -137,6 +145,8 @@ class PaymentDriver:
     def _has_work(self) -> bool:
         if self._index.channels.overdue(self._ledger.now_ms()):
             return True
+        if self.has_queue and time.monotonic() < self._stored_at + _GATHER_S:
+            return False
         due = self._due()
         return bool(due) and self._latest(due[0]) is not None
 
@@ -192,21 +202,26 @@ class PaymentDriver:
         self._question = None
 
     def _send(self, requested: Sequence[Requested]) -> None:
-        """Send the requests that are new or newly withdrawn, and from time to time all."""
-        if time.monotonic() >= self._repeat_at:
-            for call in self._calls:
-                call.end()
-            self._sent, self._calls, self._repeat_at = set(), {}, time.monotonic() + REPEAT_S
+        """Send the requests that are new or newly withdrawn, and those whose pause is over."""
+        if self._connection_mark != self._line.connection_mark:
+            self._connection_mark = self._line.connection_mark
+            self._repeats.end_pauses()
+        self._end_calls(requested)
+        unanswered = {key_of(row) for rows in self._calls.values() for row in rows}
+        due = self._repeats.take(requested, unanswered, self._held, time.monotonic_ns() // 1_000_000)
         for is_stopped in (True, False):
-            rows = [
-                r
-                for r in requested
-                if r.is_stopped == is_stopped and (r.request_id, is_stopped) not in self._sent
-            ]
-            self._sent.update((row.request_id, is_stopped) for row in rows)
+            rows = [row for row in due if row.is_stopped == is_stopped]
             for batch in _batches(self._with_requests(rows)):
                 call = self._line.send(PayInvoices(tuple(batch.values()), are_withdrawn=is_stopped))
                 self._calls[call] = list(batch)
+
+    def _end_calls(self, requested: Sequence[Requested]) -> None:
+        """Keep only the unanswered calls that still hold. An old one could start a payment that is withdrawn."""
+        current = set(map(key_of, requested)) if self._calls else set()
+        for call, rows in list(self._calls.items()):
+            if call.awaited != [self._line.host.identity] or not current.issuperset(map(key_of, rows)):
+                call.end()
+                del self._calls[call]
 
     def _with_requests(self, rows: Sequence[Requested]) -> Iterator[tuple[Requested, SignedMessage]]:
         for row in rows:

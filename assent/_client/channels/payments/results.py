@@ -10,10 +10,9 @@ from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.channel_index import Requested
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.waiting import has_service
 from assent._client.state import SyncedWallet
@@ -23,9 +22,9 @@ from cluster.features.channels.protocol.payments import AskPayments, News, Payme
 from cluster.features.channels.protocol.requests import Status
 from cluster.protocol.records.log import Body
 
-__all__ = ["catch_up", "refresh_books", "store_results"]
+__all__ = ["catch_up", "has_results", "refresh_books", "store_results"]
 
-_ANSWER_S = 2.0
+_ANSWER_S = 5.0
 
 
 def refresh_books(wallet: SyncedWallet, line: NewsLine) -> Status | None:
@@ -49,6 +48,16 @@ def catch_up(ledger: Ledger, line: NewsLine, timeout_s: float) -> None:
             Reporter(ledger).report_channels()
 
 
+def has_results(ledger: Ledger, requested: Sequence[Requested], arrived: Sequence[News]) -> bool:
+    """Return False if `store_results` would store nothing. This takes no lock."""
+    by_request = {row.request_id: row.payment for row in requested}
+    items = [item for news in arrived for item in news.payments if item.id in by_request]
+    if items and any(news.proofs for news in arrived):
+        return True
+    load = ledger.index.channels.load
+    return any(it.preimage or it.lapsed or _new_account(load(by_request[it.id]), it) for it in items)
+
+
 def store_results(
     ledger: Ledger, line: NewsLine, requested: Sequence[Requested], arrived: Sequence[News]
 ) -> bool:
@@ -67,8 +76,8 @@ def store_results(
             if proven := result_records(payment, said, proofs, ledger.now_ms()):
                 records[said.id] = proven
                 accounts.pop(said.id, None)
-            elif (account := _new_account(payment, said)) is not None:
-                accounts[said.id] = account
+            elif (account := _new_account(payment.channel, said)) is not None:
+                accounts[said.id] = (*account, payment.id)
     ledger.index.channels.store_accounts(accounts.values())
     return _append(ledger, records) or has_stored
 
@@ -81,13 +90,12 @@ def _append(ledger: Ledger, records: dict[bytes, list[Body]]) -> bool:
     return bool(bodies)
 
 
-def _new_account(payment: Payment, said: PaymentNews) -> tuple[str, str, bytes] | None:
-    """Return the row for `store_accounts`, or None if the host says nothing new about an open request."""
-    channel = payment.channel
+def _new_account(channel: ByChannel | None, said: PaymentNews) -> tuple[str, str] | None:
+    """Return the progress and the trouble, or None if the host says nothing new about an open request."""
     if channel is None or channel.request is None or channel.result is not None:
         return None
     # Progress never goes back, or a host could fill the event log.
     claimed = (channel.progress, said.progress.value)
     progress = next((stage for stage in (SENDING, UNDECIDED) if stage in claimed), "")
     account = progress, trouble_of(said.trouble)
-    return None if account == (channel.progress, channel.trouble) else (*account, payment.id)
+    return None if account == (channel.progress, channel.trouble) else account
