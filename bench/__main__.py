@@ -35,6 +35,7 @@ PARTS = (
     "swaps",
     "routes",
     "channels",
+    "channel_release",
     "forwards",
     "offers",
     "paywall",
@@ -46,7 +47,7 @@ PARTS = (
     "joining",
     "phone",
 )
-WITH_ROWS = ("speed", "withdrawals", "channels")
+WITH_ROWS = ("speed", "withdrawals", "channels", "channel_release")
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 
