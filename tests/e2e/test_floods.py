@@ -107,8 +107,10 @@ def test_a_member_that_floods_is_put_off_and_the_others_sign(cluster: CrashClust
     pid = cluster.running[COORDINATOR].pid
     before = resident_mib(pid)
     for size in (200, 500_000):
+        barred = traffic(cluster)["put_off"]
         with flood(flooder_words(cluster, "offline", size)):
             sign(cluster, f"while {size}")
+            eventually(lambda barred=barred: traffic(cluster)["put_off"] > barred)
     counted = traffic(cluster)
     assert counted["flooded"] > 200
     assert counted["put_off"] >= 1
