@@ -60,7 +60,10 @@ class NodeEndpoint(Dialer):
         super().__init__(endpoint, server_key, secret_key, socks, clock)
         self._buckets = PeerBuckets(allowance, clock())
         self.dropped = 0
-        self._forget_connection()
+        self._as_one = False
+        self._silent_checks = 0
+        self._has_received = self._has_sent = False
+        self._check_at = clock() + CHECK_EVERY_S
 
     def receive(self) -> list[Frame]:
         """Return the received messages without blocking. Malformed and over-limit ones are counted in `dropped`."""
@@ -110,10 +113,7 @@ class NodeEndpoint(Dialer):
         self._check_at = self._clock() + CHECK_EVERY_S
 
     def _handle_event(self, event: int) -> None:
-        self._forget_connection()
         super()._handle_event(event)
-
-    def _forget_connection(self) -> None:
         # The listener may return as another release. With IMMEDIATE, libzmq discards what the previous one sent.
         self._as_one = False
         self._silent_checks = 0
