@@ -11,7 +11,7 @@ FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 4_000, 30_000
 """How long a member may be silent before the questions under way count as lost. It doubles each time."""
 
 KEEP_MS = 15_000
-"""How long a question waits for room. It outlasts its round, so that a slow member also books the payment."""
+"""How long a question waits to be sent. It outlasts its round, so that a slow member also books the payment."""
 
 _Asker = TypeVar("_Asker")
 
@@ -28,7 +28,7 @@ class OrderWindow(Generic[_Asker]):
 
     @property
     def has_waiting(self) -> bool:
-        """True if an order waits for room."""
+        """True if an order waits to be sent."""
         return bool(self._waiting)
 
     def put(self, order: bytes, asker: _Asker, now_ms: int) -> None:
@@ -38,7 +38,7 @@ class OrderWindow(Generic[_Asker]):
             self._waiting[order] = asker, now_ms + KEEP_MS
 
     def take(self, now_ms: int) -> list[tuple[bytes, _Asker]]:
-        """Remove and return the oldest orders for which there is room. Call `note_sent` for each."""
+        """Remove and return the oldest orders that fit into the window. Call `note_sent` for each."""
         self._note_silence(now_ms)
         room = WINDOW_BYTES - sum(map(len, self._under_way))
         taken = []
