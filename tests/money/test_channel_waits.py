@@ -36,7 +36,9 @@ def test_a_payment_that_waits_for_people(purse, cluster):
     assert waited_s(purse, "pay", text, "--wait", "7s") == pytest.approx(7, abs=1.5)
 
 
-def test_a_silent_host(purse, cluster):
+def test_a_silent_host(purse, cluster, monkeypatch):
+    # Beside a host at rest, the simulated clock would jump seconds past the end of a wait.
+    monkeypatch.setattr("cluster.features.channels.host.resting.may_rest", lambda wallets: False)
     ours, (theirs, _) = purse("invoice", "create", "5sat")["invoice"], cluster.peer_invoice(5_000)
     cluster.lie, code = lambda news: None, errors.PeerError.exit_code
     for words, wait_s in (

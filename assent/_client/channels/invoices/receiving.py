@@ -192,8 +192,7 @@ def await_payment(client: ClientSession, wallet: SyncedWallet, invoice: InvoiceR
                 try:
                     _ask(wallet, line, (invoice.payment_hash,), max(left_s, least_s))
                 except PeerError as error:
-                    is_last = end_s - time.monotonic() < 1  # another question would only overrun the wait
-                    if error.code != "channel-host-unreachable" or is_last:
+                    if error.code != "channel-host-unreachable" or time.monotonic() >= end_s:
                         raise
                 ask_at = time.monotonic() + _ASK_EVERY_S
             store_news(ledger, line.take())
