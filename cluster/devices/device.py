@@ -188,7 +188,7 @@ class Device(ABC):
         """End the pauses before repeats, because a coordinator has returned or another one is used."""
 
     def _resend(self, turn: Turn) -> Iterable[Outgoing]:
-        """Like `_repeat`, for the messages for which answers have made room. Called after every event."""
+        """Like `_repeat`, for the messages that a window now allows. Called after every event."""
         return ()
 
     def _stalls(self) -> bool:
