@@ -4,6 +4,7 @@ from collections import Counter
 
 import pytest
 from worlds.distant_channels import MSAT, PEER, Distant
+from worlds.forwarding_host import Router
 
 from cluster.features.channels.host import order_window, peers
 from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS, EMPTY_ENTRY_AFTER_MS
@@ -93,6 +94,15 @@ def test_a_peer_that_owes_an_answer_delays_a_preimage_only_briefly(is_connected)
         <= world.now.monotonic_ms - began_ms - ENTER_AFTER_MS - is_connected * ANSWER_WAIT_MS
         < 2 * REFILL_MS
     )
+
+
+def test_the_preimage_of_a_forward_waits_for_no_answer():
+    world = Router()
+    parts = world.hosted().parts
+    world.offer()
+    world.wait(lambda: parts.preimages.unlogged)
+    parts.context.now_ms += ENTER_AFTER_MS
+    assert parts.preimages.is_overdue(expects_answer=lambda channel_id: True)
 
 
 def test_other_orders_pass_a_backlog_of_payments(sent, monkeypatch):
