@@ -16,7 +16,7 @@ from bench.speed import Row, Tree, TreeCluster, children_cpu_ms, compare, demo, 
 from bench.table import Table
 
 RELEASE_14 = "23eea9fa"
-TURNS = 7
+TURNS = 15
 PAY_BAR, DEMO_BAR = 0.9, 0.667
 QUERIES = (("home", "pending", 0.5), ("home", "status", 0.65), (CLIENT, "balance", 0.8))
 """The party that runs each command, and the highest ratio that the command may have."""
