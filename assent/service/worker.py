@@ -57,7 +57,7 @@ _MOST_ROUND_S = 1.0
 """How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
 
 _LONGEST_BUSY_REST_S = 2.0
-"""The longest rest with open payments. No file announces a suspension, a lost connection or room in the quota."""
+"""The longest rest with open payments. No file announces a suspension, a lost connection or a freed quota."""
 
 _URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
-from itertools import accumulate
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from operator import itemgetter
 
 from assent._client.payment_state.machine import PaymentState
@@ -15,7 +15,7 @@ from taproot import OutPoint
 __all__ = ["shortlist"]
 
 _FEW_COINS = 100
-"""A wallet with no more free, confirmed coins than this loads all."""
+"""A wallet with no more coins than this loads all."""
 
 _SPARE = 8
 """How many coins each payment adds on either side of its amount, and from the largest."""
@@ -31,26 +31,49 @@ def shortlist(wallet: SyncedWallet, state: PaymentState, payments: Sequence[Paym
     """
     if any(state.guards(payment) or payment.next_intent for payment in payments):
         return None  # only certain coins will do
-    reserved = {(point.txid, point.vout) for point in state.reserved}
-    free = sorted((row for row in wallet.book.confirmed_amounts() if row[1:] not in reserved), key=_SATS)
-    if len(free) <= _FEW_COINS:
+    rows = wallet.book.amounts()
+    if len(rows) <= _FEW_COINS:
         return None
+    picker = _Picker(
+        rows, wallet.book.pending_points() | {(point.txid, point.vout) for point in state.reserved}
+    )
     amounts = [sum(output.sats for output in payment.record.outputs) for payment in payments]
-    covering = bisect_left(list(accumulate(map(_SATS, reversed(free)))), sum(amounts)) + 1
-    rows = _take(free, len(free), covering + _SPARE * len(payments))
+    picker.pick_largest(sum(amounts), _SPARE * len(payments))
     for sats in amounts:
-        rows += _take(free, bisect_left(free, sats, key=_SATS), _SPARE)
+        picker.pick_near(sats)
     stopped = (attempt for payment in state.driven if payment.stop for attempt in payment.attempts)
     return {
-        *(OutPoint(txid, vout) for _, txid, vout in rows),
+        *picker.picked,
         *(point for attempt in stopped for point in attempt.inputs),
         *wallet.ledger.refused.objections(state),
     }
 
 
-def _take(rows: list[tuple[int, bytes, int]], position: int, count: int) -> list[tuple[int, bytes, int]]:
-    """Remove and return up to `count` rows on either side of a position, so that equal payments get different coins."""
-    around = slice(max(0, position - count), position + count)
-    taken = rows[around]
-    del rows[around]
-    return taken
+class _Picker:
+    """Picks coins that are not `busy`, each once, so that equal payments get different ones."""
+
+    def __init__(self, rows: list[tuple[int, bytes, int]], busy: set[tuple[bytes, int]]) -> None:
+        self._rows = sorted(rows, key=_SATS)
+        self._busy = busy
+        self.picked: set[OutPoint] = set()
+
+    def pick_largest(self, missing_sats: int, spare: int) -> None:
+        largest = self._free(range(len(self._rows))[::-1])
+        for sats, point in largest:
+            self.picked.add(point)
+            missing_sats -= sats
+            if missing_sats < 0:
+                break
+        self.picked |= {point for _, point in islice(largest, spare)}
+
+    def pick_near(self, sats: int) -> None:
+        position = bisect_left(self._rows, sats, key=_SATS)
+        for side in (range(position, len(self._rows)), range(position)[::-1]):
+            self.picked |= {point for _, point in islice(self._free(side), _SPARE)}
+
+    def _free(self, positions: range) -> Iterator[tuple[int, OutPoint]]:
+        for position in positions:
+            sats, txid, vout = self._rows[position]
+            if (txid, vout) not in self._busy:
+                self._busy.add((txid, vout))
+                yield sats, OutPoint(txid, vout)

@@ -34,13 +34,11 @@ SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0) AS heigh
 
 _UTXOS = _UTXOS_OF.format(coins="coin c INDEXED BY coin_unspent")
 
-_CONFIRMED_AMOUNTS = """
-SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent
-    WHERE NOT spent AND NOT unlisted AND txid NOT IN (SELECT txid FROM tx WHERE height IS NULL)
-"""
+_AMOUNTS = "SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent WHERE NOT spent AND NOT unlisted"
 
-_PENDING_SPENDS = """
+_PENDING_POINTS = """
 SELECT s.txid, s.vout FROM tx t CROSS JOIN spend s ON s.by = t.txid WHERE t.height IS NULL AND t.txid NOT IN uncounted
+UNION ALL SELECT txid, vout FROM tx CROSS JOIN coin USING (txid) WHERE height IS NULL
 """
 
 _POINTS_AT_ONCE = 5_000
@@ -232,11 +230,13 @@ class WalletDb(SqliteFile):
         values = (value for point in points for value in (point.txid, point.vout))
         return self._utxos(_UTXOS_OF.format(coins=coins), *values)
 
-    def confirmed_amounts(self) -> list[tuple[int, bytes, int]]:
-        """Return the sats, txid and output index of each confirmed UTXO. This is much faster than `coins`."""
-        with self.reading():
-            spent = set(self.rows(_PENDING_SPENDS))
-            return [row for row in self.rows(_CONFIRMED_AMOUNTS) if row[1:] not in spent]
+    def amounts(self) -> list[tuple[int, bytes, int]]:
+        """Return the sats, txid and output index of each coin that no block spends, much faster than `coins`."""
+        return self.rows(_AMOUNTS)
+
+    def pending_points(self) -> set[tuple[bytes, int]]:
+        """Return the txid and output index of each coin that an unconfirmed transaction creates or spends."""
+        return set(self.rows(_PENDING_POINTS))
 
     def _utxos(self, query: str, *values: object) -> list[Utxo]:
         with self.reading():
