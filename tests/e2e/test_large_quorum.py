@@ -42,9 +42,12 @@ def test_an_11_of_15_makes_a_wallet_and_pays_beside_two_busy_loops(tmp_path: Pat
         cluster.run(CLIENT, "chain", "use", btcd.where).need()
         btcd.give(cluster.run(CLIENT, "receive").need()["address"], 2_000_000)
         btcd.mine(1)
-        words = ("pay", FRIEND, "500_000sat", "--fee", "2sat/vB", "--yes")
-        cluster.run(CLIENT, *words, passphrase=True, timeout_s=PATIENCE_S).need()
+        paying = cluster.begin(
+            CLIENT, "pay", FRIEND, "500_000sat", "--fee", "2sat/vB", "--yes", "--wait", "5m"
+        )
+        stack.callback(paying.kill)
         [txid] = eventually(lambda: btcd("getrawmempool"))
         btcd.mine(1)
+        cluster.finish(paying, PATIENCE_S).need()
         assert btcd("getrawtransaction", txid, 1)["confirmations"] == 1
         assert [name for name, process in cluster.running.items() if process.poll() is not None] == []
