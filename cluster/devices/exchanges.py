@@ -5,6 +5,7 @@ Each is sent to a coordinator once that has greeted, and never to one whose rele
 
 from __future__ import annotations
 
+import math
 from collections.abc import Container
 
 from cluster.devices.activity import ActivitySearch
@@ -32,13 +33,12 @@ class Exchanges:
 
     def __init__(self, greetings: Greetings) -> None:
         self._greetings = greetings
-        self._until_ms: dict[Exchange, int] = {}
+        self._until_ms: dict[Exchange, float] = {}
         self._backoffs: dict[Exchange, Backoff] = {}
 
     def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
-        life_ms = SEARCH_LIFE_MS if isinstance(exchange, ActivitySearch) else CLOSING_LIFE_MS
-        self._until_ms[exchange] = turn.now.monotonic_ms + life_ms
+        self._until_ms[exchange] = turn.now.monotonic_ms + _life_ms(exchange)
         longest_ms = FIRST_PAUSE_MS if isinstance(exchange, Closing) else ATTENDED_PAUSE_MS
         self._backoffs[exchange] = Backoff(longest_ms=longest_ms)
         self._backoffs[exchange].sent(turn.now.monotonic_ms, _size(exchange))
@@ -80,6 +80,12 @@ class Exchanges:
                 else:
                     silent[coordinator] = None
         return list(silent)
+
+
+def _life_ms(exchange: Exchange) -> float:
+    if isinstance(exchange, HostCall):
+        return math.inf  # only its caller ends it, and may send no other until it is answered
+    return SEARCH_LIFE_MS if isinstance(exchange, ActivitySearch) else CLOSING_LIFE_MS
 
 
 def _size(exchange: Exchange) -> int:
