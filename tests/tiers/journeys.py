@@ -67,6 +67,9 @@ CI = (
 NEVER_QUICK = (
     "test_bad_days.py::test_the_runs_are_not_idle",
     "test_configs.py::test_nothing_goes_to_a_stranger_but_by_the_yes_of_two_owners",
+    "test_configs.py::test_the_pages_quote_what_is_computed",
+    "test_configs.py::test_the_rescue_works_after_any_loss",
+    "test_configs.py::test_the_worst_day_with_a_device_stolen",
     "test_front_pages.py::test_every_troubleshooting_code_exists",
     "test_simulator.py::test_liars_are_seen_by_name",
     "test_stored_error_codes.py::",
