@@ -293,7 +293,8 @@ class PeopleHandler:
             if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
                 continue  # the node did not take this request
             for reply in replies.values():
-                is_unsent = node not in reply.receipts and (job is approved or node not in reply.backoffs)
+                is_due = node not in reply.backoffs or reply.backoffs[node].is_due(turn.now.monotonic_ms)
+                is_unsent = node not in reply.receipts and (job is approved or is_due)
                 # A proposal would open a closed request at a node that never had it.
                 is_known = node in job.verdicts or job.state != State.CLOSED
                 if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):

@@ -113,6 +113,13 @@ class Sessions:
         )
         self.begin(job, session, turn)
 
+    def order(self, job: Job, session: Session, node: bytes, turn: Turn) -> None:
+        """Send or repeat an order if it is due. Refusals go first each time, since they can be lost or new."""
+        if job.backoff(Kind.ORDER, node, session.session_id).is_due(turn.now.monotonic_ms):
+            self.send_rejections(job, node, turn)
+            self._replies.send_objections(job, node, turn)
+            self._calls.order(job, session, node, turn)
+
     def begin(self, job: Job, session: Session, turn: Turn) -> None:
         """Start a session: ask each member for its partial signatures, except air-gapped ones, which have
         signed already.
@@ -121,10 +128,8 @@ class Sessions:
         job.possible_since_ms = None
         for node in session.members:
             if node not in session.psigs:
-                self.send_rejections(job, node, turn)
-                self._replies.send_objections(job, node, turn)
                 job.backoff(Kind.ORDER, node, session.session_id).reset()  # plain keys repeat session ids
-                self._calls.order(job, session, node, turn)
+                self.order(job, session, node, turn)
         if session.is_complete:
             self._finish(job, session, turn)
         elif job.untold:  # the client's update comes after the order

@@ -395,7 +395,7 @@ class SigningHandler:
             if wanted and self._presence.online(node, turn.now.monotonic_ms):
                 self.calls.propose(job, node, turn)
             if session is not None and node in session.members and node not in session.psigs:
-                self.calls.order(job, session, node, turn)
+                self.sessions.order(job, session, node, turn)
 
     def end(self, job: Job, code: str, turn: Turn) -> None:
         """Close a request without a signature, and tell its client."""

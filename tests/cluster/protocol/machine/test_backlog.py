@@ -202,6 +202,23 @@ def test_a_rejection_reaches_a_signer_ahead_of_any_order_after_a_restart(false_r
     assert view.state == "refused" and not any(other.final for other in others)
 
 
+@pytest.mark.parametrize("is_twin", [False, True])
+def test_a_repeated_order_does_not_pass_a_rejection_that_was_lost_with_the_first(is_twin):
+    world = BacklogWorld(TREASURER, people={"ann": ("treasurer",)})
+    [view] = world.fill(1)
+    rejected = world.request(world.wallet, view.subject.psbt) if is_twin else view
+    world.run(ms=1_000)
+    world.loses = lambda envelope: envelope.kind is Kind.ORDER
+    world.says("ann", view.subject.request_id, True)
+    assert world.run(lambda: world.times(Kind.ORDER))
+    back_at_ms = world.now.monotonic_ms + 2_000
+    world.loses = lambda sent: sent.addressee in world.node_names and world.now.monotonic_ms < back_at_ms
+    world.advance(1_500)
+    world.says("ann", rejected.subject.request_id, False)
+    world.run(ms=10_000)
+    assert rejected.state == "refused" and not world.times(Kind.PARTIAL_SIGNATURES)
+
+
 def test_a_client_at_its_quota_is_advised_to_let_a_node_ask_for_the_rescue():
     world = BacklogWorld()
     world.coordinator.signing.jobs.quota = Quota(open=1)
