@@ -260,9 +260,11 @@ def history(wallet: SyncedWallet, newest: int | None = None) -> History:
     )
     unsent: dict[UnfinishedPayment, Payment] = {}
     for payment in (payment for payment in state.holders() if payment.attempts):
-        newest = (state.wanted(payment) or payment.attempts)[-1]
-        if not newest.has_evidence:
-            unsent[UnfinishedPayment(shown_txid(newest.txid), "signed" if newest.raw else "asked")] = payment
+        attempt = (state.wanted(payment) or payment.attempts)[-1]
+        if not attempt.has_evidence:
+            unsent[UnfinishedPayment(shown_txid(attempt.txid), "signed" if attempt.raw else "asked")] = (
+                payment
+            )
     result = History(
         entries,
         tuple(unsent),

@@ -17,7 +17,7 @@ from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 
 
 class NodeCalls:
-    """Paces the signing messages that a node must answer. Each may be asked for at any time, and goes when due."""
+    """Paces the signing messages that a node must answer."""
 
     def __init__(self, presence: Presence, news: PaymentNotifier) -> None:
         self._news = news
@@ -54,11 +54,10 @@ class NodeCalls:
     def order(self, job: Job, session: Session, node: bytes, turn: Turn) -> None:
         """Ask a signer for its partial signatures. This needs no window, since each order follows its own nonces."""
         session_id = session.session_id
-        if job.backoff(Kind.ORDER, node, session_id).is_due(turn.now.monotonic_ms):
-            sent = turn.send_about(
-                job, Kind.ORDER, node, session.order, session_id=session_id, life_ms=NONCE_LIFE_MS
-            )
-            _note_sent(job, Kind.ORDER, node, len(sent.letter), turn.now, session_id)
+        sent = turn.send_about(
+            job, Kind.ORDER, node, session.order, session_id=session_id, life_ms=NONCE_LIFE_MS
+        )
+        _note_sent(job, Kind.ORDER, node, len(sent.letter), turn.now, session_id)
 
     def observe(self, header: Header, now_ms: int) -> None:
         """Free the places of the messages that a node's message answers."""

@@ -54,7 +54,8 @@ class PreimageRelay:
         parts, reports = self._parts, self._parts.members.reports()
         if hashes := {it.forward.payment_hash for it in parts.records.state.forwards if not it.preimage}:
             known = {item for report in reports.values() for item in report.preimages}
-            known.update(parts.preimages.unlogged.values() if parts.preimages.is_overdue else ())
+            if parts.preimages.is_overdue(lambda channel_id: False):  # no peer may delay a claim
+                known.update(parts.preimages.unlogged.values())
             for preimage in sorted(item for item in known if hash_of(item) in hashes):
                 lacking = [member for member, report in reports.items() if preimage not in report.preimages]
                 parts.rounds.tell(lacking, ShowPreimage(preimage))
