@@ -109,6 +109,24 @@ DRAW_500 = """(async () => {
     (await draw()).querySelectorAll("li").length];
 })()"""
 
+# The oldest request only waits for a delay, and the first device does not list it. Twenty newer ones ask the owner.
+PHONE_HOME = """Promise.all([import("/views/home.mjs"), import("/dom.mjs")]).then(([{ home }, { el }]) => {
+  window.requests = Array.from({ length: 21 }, (_, id) => ({
+    kind: "request", id: String(id), state: "open", wallet: "daily", client: "shop", sent_sats: 1,
+    warnings: [], lines: [], expires_at_ms: Date.now() + 60_000,
+  }));
+  window.resets = 0;
+  const reply = async () => ({
+    open: requests, pending: requests.slice(-20), wallets: [{ name: "daily", stage: "complete" }],
+    resharings: [], alarms: [], changes: [], members: [], payees: [],
+  });
+  const phone = { act: async () => ({ alarms: [], wallets: [] }), addEventListener() {} };
+  const chores = { every() {}, reset() { resets++; } };
+  const app = { state: { desk: true }, again() {}, has() {}, ask: reply, phone, chores };
+  window.draw = async () => (window.drawn = el("div", {}, (await home(app)).body)).textContent;
+  return draw();
+})"""
+
 
 @pytest.fixture(scope="module")
 def browser():
@@ -154,6 +172,18 @@ def test_a_failing_task_is_repeated_ever_later_until_a_reconnection(page):
 
 def test_of_500_requests_the_overview_draws_20_and_offers_more(page):
     assert page.run(DRAW_500) == [20, "Show more: 480 older requests wait", 40]
+
+
+def test_newer_requests_do_not_hide_a_delayed_one_on_the_phone(page):
+    assert "1 older request waits" in page.run(PHONE_HOME)
+    page.run("drawn.querySelector('.banners > .quiet').click(), draw()")
+    assert page.run("drawn.querySelectorAll('.activity li').length") == 1
+
+
+def test_the_phone_fetches_its_balance_when_an_older_request_ends(page):
+    page.run(PHONE_HOME)
+    page.run("requests.shift(), draw()")
+    assert page.run("resets") == 1
 
 
 def test_a_choice_in_another_tab_does_not_change_the_wallet_that_pays(page, asked):

@@ -76,23 +76,25 @@ function otherWallets(app, wallets, shown) {
 let lastRequests;
 
 // A request that begins or ends has changed the balance and the history.
-function noticeRequests(app, open) {
-  const now = open.map((one) => `${one.id} ${one.state}`).join();
+function noticeRequests(app, open, older) {
+  const now = [...older, ...open.map((one) => `${one.id} ${one.state}`)].join();
   if (lastRequests !== undefined && lastRequests !== now) app.chores.reset();
   lastRequests = now;
 }
 
 export async function home(app) {
-  const [status, { pending, leftOut, has: isAsked }, members, { open }] = await Promise.all([
+  const [status, { pending, leftOut, has: isAsked }, members, { open, leftOut: older }] = await Promise.all([
     app.ask({ do: "status" }), waiting(app, "pending"), app.ask({ do: "members" }), waiting(app, "open"),
   ]);
-  noticeRequests(app, open);
+  noticeRequests(app, open, older);
   const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   // An alarm may rest on the history of a wallet that is not shown.
   for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
   const lightning = held ? await channelWallets(app, 30_000) : [];
   const changes = await openProposals(app, status, pending);
+  // The owner can also refuse a request that does not ask. Unless the first device lists it, no other view leads to it.
+  const unlisted = older.filter((id) => !isAsked(id) && !held.payments?.some((one) => one.request_id === id));
   return {
     title: wallet?.name ?? t("home.no-wallet"),
     polls: held?.isMoving,
@@ -104,7 +106,7 @@ export async function home(app) {
         alarms.map((one) => alarmBanner(app, one)),
         await nodeAlarmNotices(app),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
-        moreButton(app, leftOut.length),
+        moreButton(app, leftOut.length + unlisted.length),
         memberNews(app, members),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
