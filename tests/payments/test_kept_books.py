@@ -14,6 +14,7 @@ from worlds.kept_books import KeptBooks
 from assent._client import holdings
 from assent._client.books.export import csv_lines
 from assent._client.books.pages import BooksPages
+from assent._client.payment_state.importing import forget_other_chains
 from assent.ui.entries import entries_of
 from cluster.errors import ChainError, PeerError
 
@@ -135,6 +136,19 @@ def test_a_restored_database_is_read_from_its_start(wallet):
         dashboard.check(wallet)
         copy.backup(wallet.book._db)
     wallet.book.rows(label, newest.txid)
+    dashboard.check(wallet)
+
+
+def test_a_payment_of_a_deleted_regtest_chain_disappears(history):
+    history.fund()
+    history.pay("fuel", ASK)
+    wallet = history.computers[0].start()
+    dashboard = KeptBooks()
+    dashboard.check(wallet)
+    for table in ("tx", "coin"):
+        wallet.book.rows(f"DELETE FROM {table}")
+    forget_other_chains(wallet.ledger)
+    assert not wallet.book.rows("SELECT 1 FROM payment_record")
     dashboard.check(wallet)
 
 

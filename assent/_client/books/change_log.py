@@ -50,6 +50,8 @@ CREATE TRIGGER IF NOT EXISTS books_payment_record_insert AFTER INSERT ON payment
     BEGIN INSERT INTO books_change (kind, ref) VALUES ('payment', NEW.id); END;
 CREATE TRIGGER IF NOT EXISTS books_payment_record_update AFTER UPDATE ON payment_record
     BEGIN INSERT INTO books_change (kind, ref) VALUES ('payment', NEW.id); END;
+CREATE TRIGGER IF NOT EXISTS books_payment_record_delete AFTER DELETE ON payment_record
+    BEGIN INSERT INTO books_change (kind, ref) VALUES ('all', NULL); END;
 CREATE TRIGGER IF NOT EXISTS books_payment_attempt_insert BEFORE INSERT ON payment_attempt
     BEGIN INSERT INTO books_change (kind, ref) SELECT 'payment', payment FROM payment_attempt WHERE txid = NEW.txid
     UNION SELECT 'payment', NEW.payment; END;
