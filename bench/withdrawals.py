@@ -40,11 +40,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.sealed import passphrase_bytes
-from taproot import WalletPath
+from taproot import Network, WalletPath, script_to_address
 
 RELEASE_14 = "23eea9fa"
 ROUND_TRIP_S = 0.08
 TURNS = 3
+STRANGER = script_to_address(b"\x00\x14" + bytes(range(20)), Network.REGTEST)
 
 _Result = TypeVar("_Result")
 
@@ -203,7 +204,7 @@ def waiting(clusters: Sequence[TreeCluster], count: int = 500) -> Iterator[Row]:
     cluster.profiles = {name: profile + asking for name, profile in cluster.profiles.items()}
     with beside_peer(cluster, 2 * count) as (program, _):
         for number in range(count):
-            outputs = [{"address": btcd.MINER, "sats": 10_000 + number}]
+            outputs = [{"address": STRANGER, "sats": 10_000 + number}]
             program.call("POST", "/payments", {"key": f"waiting{number}", "outputs": outputs})
         draft_all(cluster)
         for name in cluster.nodes:
