@@ -108,6 +108,8 @@ class Treasurer:
 
     def ask(self, request: Mapping[str, object], owner: Owner | None) -> Facts:
         """Answer a request as an approver's phone does."""
+        if request.get("do") == "freeze" and (busy := self._link) is not None:
+            busy.has_freeze_waiting = True
         return self._run(lambda link: link.ask(request, is_proven=owner is not None))
 
     def wallet(self, name: str) -> Wallet:
@@ -160,6 +162,9 @@ class Treasurer:
 
 class _Link:
     """One connection to the coordinators, with what it has fetched."""
+
+    has_freeze_waiting = False
+    """Set by another thread. A fetch then ends, so that the freeze goes out."""
 
     def __init__(self, datadir: DataDir, keys: UnlockedKeys, notes: Notes, progress: Progress) -> None:
         with ExitStack() as stack:
@@ -220,6 +225,7 @@ class _Link:
 
     def ask(self, request: Mapping[str, object], *, is_proven: bool) -> Facts:
         if request.get("do") == "freeze":  # it must not wait until the open requests have been fetched
+            self.has_freeze_waiting = False
             return self._freeze(requests.FreezeWallet.from_json(request))
         self._look()
         match request.get("do"):
@@ -277,7 +283,7 @@ class _Link:
 
     def _look(self) -> None:
         """Fetch the open requests and proposals from each coordinator, unless that was just done."""
-        if (started_s := time.monotonic()) < self._look_at_s:
+        if (started_s := time.monotonic()) < self._look_at_s or self.has_freeze_waiting:
             return
         connection, person = self.connection, self.person
         try:
@@ -285,9 +291,15 @@ class _Link:
                 connection.send(person.look(None, now(), os.urandom(32)))
                 connection.send(person.poll_proposals(now(), os.urandom(32)))
                 # Once the coordinator is known to be away, the page must not wait for it again and again.
-                connection.wait(self._is_loaded, 0.2 if self._fault else _LOOK_S)
+                connection.wait(
+                    lambda: self.has_freeze_waiting or self._is_loaded(), 0.2 if self._fault else _LOOK_S
+                )
                 if person.has_listed and not self._fault:
-                    connection.wait(lambda: person.listed is not None, _LIST_S - _LOOK_S)
+                    connection.wait(
+                        lambda: self.has_freeze_waiting or person.listed is not None, _LIST_S - _LOOK_S
+                    )
+                if self.has_freeze_waiting:
+                    return
             self._fault = "" if person.listed is not None else "coordinator-unreachable"
             connection.send(person.look_at_nodes(now(), os.urandom(32)))
         except ClusterError as error:

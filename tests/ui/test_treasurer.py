@@ -1,11 +1,11 @@
-"""A treasurer's dashboard asks for an upgrade only after a coordinator has shown that it is older."""
+"""A treasurer's dashboard asks for an upgrade only if a coordinator is older, and no fetch delays its freeze."""
 
 from types import SimpleNamespace
 
 import pytest
 from worlds.world import World
 
-from assent.ui.treasurer import _Link
+from assent.ui.treasurer import Treasurer, _Link
 from cluster.errors import PeerError
 from cluster.protocol.messages.kinds import Kind
 
@@ -35,3 +35,18 @@ def test_a_request_waits_for_the_coordinators_greeting(revision, greets, code, m
     else:
         failed = ""
     assert failed == code
+
+
+def test_a_freeze_ends_a_running_fetch():
+    treasurer, link, ended = Treasurer(None, None, None), object.__new__(_Link), []
+    treasurer._link, treasurer._run = link, lambda task: None
+    link.person, link._fault, link._look_at_s = World(people={"ann": ("treasurer",)}).person("ann"), "", 0
+
+    def wait(until, timeout_s):
+        ended.append(until())
+        treasurer.ask({"do": "freeze"}, None)
+        ended.append(until())
+
+    link.connection = SimpleNamespace(rounds=lambda: range(2), send=lambda step: None, wait=wait)
+    link._look()
+    assert ended == [False, True] and not link._fault
