@@ -193,7 +193,7 @@ def unfrozen_sats(wallet: SyncedWallet) -> int:
     """Return the balance without the coins that a label or the policies freeze. This loads no payment."""
     book, labelled, refused = wallet.book, wallet.labels.frozen(), wallet.ledger.refused.certain()
     if not labelled and not refused:
-        return sum(book.totals())
+        return book.held_sats()
     coins = (held.coin for held in book.coins() if held.coin.outpoint not in refused)
     return sum(coin.amount_sats for coin in coins if str(coin.outpoint) not in labelled)
 

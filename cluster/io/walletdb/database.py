@@ -24,13 +24,19 @@ from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, PublicWallet, WalletPath
 from taproot.wallet import BRANCHES
 
-_UTXOS_OF = """
-SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0) AS height, t.minted,
-    t.height IS NULL AND t.txid NOT IN loose AS own
-    FROM {coins} CROSS JOIN tx t USING (txid)
-    WHERE NOT c.spent AND NOT c.unlisted AND c.txid NOT IN uncounted
+_IS_HELD = """
+WHERE NOT c.spent AND NOT c.unlisted AND c.txid NOT IN uncounted
     AND NOT EXISTS (SELECT 1 FROM spend s WHERE s.txid = c.txid AND s.vout = c.vout AND s.by NOT IN uncounted)
 """
+
+_HELD_SATS = f"SELECT coalesce(sum(c.sats), 0) FROM coin c INDEXED BY coin_unspent {_IS_HELD}"  # noqa: S608
+
+_UTXOS_OF = f"""
+SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0) AS height, t.minted,
+    t.height IS NULL AND t.txid NOT IN loose AS own
+    FROM {{coins}} CROSS JOIN tx t USING (txid)
+    {_IS_HELD}
+"""  # noqa: S608
 
 _UTXOS = _UTXOS_OF.format(coins="coin c INDEXED BY coin_unspent")
 
@@ -252,6 +258,10 @@ class WalletDb(SqliteFile):
             )
             for txid, vout, branch, index, sats, height, minted, own in rows
         ]
+
+    def held_sats(self) -> int:
+        """Return the sum of `totals`. This reads no transaction, and so is much faster."""
+        return self.scalar(_HELD_SATS)
 
     def totals(self) -> tuple[int, int]:
         """Return (spendable, pending) balances in satoshis. Pending coins are unconfirmed or immature."""

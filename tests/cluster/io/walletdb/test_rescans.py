@@ -191,6 +191,7 @@ def test_a_server_cannot_hide_what_another_has_proven(book, chain):
     chain.hidden, chain.scanner = {deposit}, "liar"
     read(book, chain)
     assert book.totals() == (100, 0)
+    assert book.held_sats() == sum(book.totals())
 
 
 def test_a_reorg_after_an_interrupted_scan_is_noticed(book, chain):
@@ -205,6 +206,7 @@ def test_a_reorg_after_an_interrupted_scan_is_noticed(book, chain):
     chain.grow(3)
     read(book, chain)
     assert book.totals() == (0, 100)
+    assert book.held_sats() == sum(book.totals())
 
 
 def test_a_rescan_with_a_pruned_node_keeps_the_history(book, chain):
@@ -243,6 +245,7 @@ def test_change_does_not_count_if_its_input_was_spent_in_a_pruned_block(book, ch
     chain.stored_from = 4
     read(book, chain)
     assert book.totals() == (0, 0)
+    assert book.held_sats() == sum(book.totals())
 
 
 def test_a_full_node_completes_what_a_pruned_one_reported_and_refutes_what_it_invented(book, chain):
