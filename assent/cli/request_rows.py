@@ -115,9 +115,12 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
         rows += approval_rows(request.approvals, people)
     rows += carry_rows(request, request.approvals)
     if request.number and request.state == "open":
+        shown_by = f"`assent pay` and `assent payments {request.id[:16]}` show"
+        if request.note == "rescue":  # without a coordinator, it is no payment until it is signed
+            shown_by = "`assent rescue` shows"
         rows.append(
-            f"  number: approving takes the six digits that `assent pay` and `assent payments {request.id[:16]}` "
-            f"show on {request.client}, or on the device that started the payment"
+            f"  number: approving takes the six digits that {shown_by} "
+            f"on {request.client}, or on the device that started the payment"
         )
     return rows
 

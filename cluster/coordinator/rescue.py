@@ -136,6 +136,11 @@ class RescueCoordinator(Coordinator):
         jobs = self.signing.jobs
         return jobs.whole.get(self.request_id) or jobs.ended.get(self.request_id)
 
+    @property
+    def expires_at_ms(self) -> int:
+        """The wall time at which the rescue request expires, or 0 before `ask`."""
+        return 0 if self._request is None else self._request.header.expires_at_ms
+
     def _signed(self, body: Request, subject: Subject, expires_at_ms: int) -> Message:
         message_signer = MessageSigner(self._identity, self.roster.cluster_id, self._boot_id)
         signed = message_signer.send(

@@ -121,7 +121,8 @@ def test_a_freeze_refuses_them_all_and_a_node_has_the_rescue_mined(wallet):
     for _ in range(-(-(COUNT + 1) // 50)):
         asking = cluster.begin("home", *rescue, "--node", "--listen", where)
         approve_all(wallet)
-        cluster.finish(asking).need()
+        done = cluster.finish(asking)
+        assert done.code == 0 and "1970-" not in done.talk, done
         paid = mine(wallet.node)
         assert [paid[script_of(key)] for key in ("rescue", *keys)] == [1] + [0] * COUNT
     assert wallet.run("coins").need()["coins"] == []

@@ -72,7 +72,7 @@ class RescueListening(Event, frozen=True):
         """Return the commands with which the nodes' owners and the approvers connect to this device."""
         option = f"--rescue {self.rescuer}=tcp://THIS-MACHINE:{self.endpoint.rpartition(':')[2]}"
         rows = [
-            f"listening at {self.endpoint}; the owners of {', '.join(self.nodes)} must each start their node with:",
+            f"listening at {self.endpoint}; enough of {', '.join(self.nodes)} to sign must be started with:",
             f"  assent node run {option}",
         ]
         if self.approvers:

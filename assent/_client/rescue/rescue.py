@@ -282,7 +282,7 @@ def _followed(
 
     def fresh() -> tuple[SigningView, Verdicts]:
         assert connection.subject is not None
-        request = ClientRequest(connection.subject, SignedMessage(b"", b""), 0)
+        request = ClientRequest(connection.subject, SignedMessage(b"", b""), connection.machine.expires_at_ms)
         return SigningView(request, "open", nodes=connection.nodes), Verdicts(connection.machine.roster)
 
     view, verdicts = fresh()

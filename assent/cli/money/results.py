@@ -35,8 +35,9 @@ def print_payment(output: Output, result: PaymentResult) -> None:
             text = f"payment {short_id} is cancelled, not sent, and its coins are free"
             if not payment.final and not payment.explanation.endswith(RULED_OUT):
                 output.talk(
-                    "if it was signed and the coordinator withholds that, it can still be mined; your next payment "
-                    f"rules that out at no cost, or `assent cancel {short_id} --on-chain` does now"
+                    "if it was signed and the coordinator withholds that, it can still be mined; a later payment "
+                    f"that spends one of its coins rules that out at no cost, "
+                    f"or `assent cancel {short_id} --on-chain` does now"
                 )
         case _:
             text = (
