@@ -11,6 +11,7 @@ from cluster.process.device_connection import ClientConnection
 def test_every_coordinator_is_named():
     entries = {name: SimpleNamespace(name=name, endpoint=f"tcp://{name}:7711") for name in ("relay", "spare")}
     connection = SimpleNamespace(_entries=entries, _driver=SimpleNamespace(run=lambda until: False))
+    connection._endpoints, connection._await_dialling = {}, lambda endpoints: None
     with pytest.raises(
         PeerError, match="relay at tcp://relay:7711 and coordinator spare at tcp://spare:7711"
     ):
