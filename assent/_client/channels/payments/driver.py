@@ -101,8 +101,7 @@ class PaymentDriver:
             (self._held.add if said.is_held else self._held.discard)(said.id)
         requested = self._requested()
         if has_results(self._ledger, requested, arrived) or self._has_work():
-            # The index follows from the log, so one commit serves all that this step appends.
-            with self._ledger.locked(), self._ledger.book.writing():
+            with self._ledger.locked():
                 has_stored = store_results(self._ledger, self._line, self._requested(), arrived)
                 has_stored |= self._store_requests()
                 Reporter(self._ledger).report_channels()
