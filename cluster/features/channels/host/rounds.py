@@ -210,10 +210,18 @@ class Rounds:
                 if isinstance(orders[0], AskNonces):
                     inbox, pause_ms = Inbox(), 2 * pause_ms
                     self._nonces = inbox
+                if sendings and members is not None:
+                    self._repeat_certificate(open_ones.values())
                 sendings += 1
                 self._put(orders, open_ones, inbox, sendings)
             inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())
             yield
+
+    def _repeat_certificate(self, rounds: Iterable[Answers[_R]]) -> None:
+        """Send silent members the certificate that may have been lost with their order, or they would refuse it."""
+        if (certificate := self._records.certificate) is not None:
+            silent = {member for answers in rounds for member in answers.waiting - answers.refused.keys()}
+            self.tell(sorted(silent), Certified(certificate))
 
     def _put(
         self, orders: Sequence[Order], open_ones: Mapping[int, Answers[_R]], inbox: Inbox, sending: int
