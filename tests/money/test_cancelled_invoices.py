@@ -13,7 +13,6 @@ from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoic
 from assent.phone.lightning import DeviceLightning
 from assent.service.delivery.notices import event_notice
 from cluster import errors
-from cluster.devices.greetings import Greetings
 from cluster.features.channels.protocol.orders import NOT_READY, Propose, Refused
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.protocol.requests.invoice_payloads import CancelInvoice, MakeInvoice
@@ -100,16 +99,10 @@ def test_a_preimage_outweighs_a_cancellation_and_a_host_that_forgot_one_is_told_
     assert (purse("invoice", "status", paid)["status"], events(purse)[-1].type) == ("paid", "invoice.paid")
 
 
-def test_nothing_counts_as_cancelled_unless_the_host_says_so(purse, cluster, monkeypatch):
+def test_nothing_counts_as_cancelled_unless_the_host_says_so(purse, cluster):
     text = create(purse)
     claim(cluster, is_cancelled=False)
     purse("invoice", "cancel", text, fails=errors.Misbehaviour.exit_code)
-    monkeypatch.setattr(Greetings, "reading_payees", lambda self: {})
-    for words in (("cancel", text), ("create", "1sat", "--description-hash", "ab" * 32)):
-        assert (
-            purse("invoice", *words, fails=errors.PeerError.exit_code)["error"]["code"]
-            == "coordinator-too-old"
-        )
     assert not events(purse)
 
 

@@ -48,6 +48,7 @@ class PaperHost:
         self.host, self.addressee = roster.coordinators[0], None
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         client.book = SimpleNamespace(hosts={})
+        client.has_greeted = lambda coordinator: False  # it has no payments to be asked about
         client.payees = SimpleNamespace(carriers={})
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
