@@ -204,9 +204,10 @@ def test_a_coordinator_that_starts_all_the_time_is_not_told_all_the_time() -> No
 
     world.hook = watching
     for after_ms, told_of in ((0, 1), (31_000, 1)):
-        world.run(ms=after_ms)
+        world.advance(after_ms)
         seen.clear()
         for _ in boots:
             hello = Hello(PROTOCOL_VERSION, SCHEMES, NO_ID, 0, NO_ID, world.now.wall_ms, ())
-            world.hand_over("node0", coord, world.letter(coord, Kind.HELLO, hello, to="node0"))
+            signed = world.letter(coord, Kind.HELLO, hello, to="node0")
+            world.deliver(Envelope("coord", "node0", signed.letter, signed.signature))
         assert len(seen) == told_of
