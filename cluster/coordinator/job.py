@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.protocol.machine.pacing import Backoff
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, LONGEST_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.activity import Activity, ActivityEntry
 from cluster.protocol.messages.kinds import (
@@ -42,6 +42,9 @@ NONCES_FOLLOW_MS = 1_000
 
 NEW_FOR_MS = 30_000
 """How long the messages about a request that has just arrived pass those about older ones."""
+
+_LONGEST_PAUSES_MS = {Kind.ORDER: FIRST_PAUSE_MS, Kind.NONCE_REQUEST: 2 * FIRST_PAUSE_MS}
+"""A session lasts only seconds, and needs all its signers' nonces before the first expire."""
 
 
 class State(StrEnum):
@@ -160,7 +163,7 @@ class Job:
         """Return the pause before a message of this kind goes to a node again."""
         key = kind, node, session_id
         if key not in self.backoffs:
-            self.backoffs[key] = Backoff()
+            self.backoffs[key] = Backoff(longest_ms=_LONGEST_PAUSES_MS.get(kind, LONGEST_PAUSE_MS))
         return self.backoffs[key]
 
     def waits(self, now: Now) -> bool:

@@ -126,7 +126,8 @@ def test_an_honest_host_keeps_the_log_going_while_an_old_failure_waits_for_views
     else:
         monkeypatch.setattr(failures, "RECENT_MS", 0)
         world.revoke()
-    world.wait_for(lambda shown: shown.trouble and "chain backend of node0" in shown.trouble.reason, ms=5_000)
+    # A restarted host first needs the greetings of its members, which come every 5 s.
+    world.wait_for(lambda shown: shown.trouble and "chain backend of node0" in shown.trouble.reason, ms=7_000)
     assert world.hosted().parts.records.pending is None and world.hosted().parts.log.is_working
     del world._look
     world.mine()
