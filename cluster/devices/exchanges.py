@@ -35,19 +35,21 @@ class Exchanges:
         self._greetings = greetings
         self._until_ms: dict[Exchange, float] = {}
         self._backoffs: dict[Exchange, Backoff] = {}
+        self._sent_to: dict[Exchange, set[bytes]] = {}
 
     def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
         self._until_ms[exchange] = turn.now.monotonic_ms + _life_ms(exchange)
         longest_ms = FIRST_PAUSE_MS if isinstance(exchange, Closing) else ATTENDED_PAUSE_MS
         self._backoffs[exchange] = Backoff(longest_ms=longest_ms)
-        self._backoffs[exchange].sent(turn.now.monotonic_ms, _size(exchange))
+        self._sent_to[exchange] = set()
         return self._send(turn)
 
     def repeat(self, turn: Turn) -> list[bytes]:
         """Resend the unanswered messages. Return the coordinators that must be greeted first."""
         now_ms = turn.now.monotonic_ms
         self._backoffs = backoffs = {item: self._backoffs[item] for item in self._until_ms}
+        self._sent_to = {item: self._sent_to[item] for item in self._until_ms}
         due = [item for item in backoffs if item.awaited and backoffs[item].is_due(now_ms)]
         due.sort(key=lambda item: backoffs[item].due_ms)
         closings = [item for item in due if isinstance(item, Closing)]
@@ -75,11 +77,19 @@ class Exchanges:
             for coordinator in exchange.awaited:
                 if self._greetings.has_greeted(coordinator):
                     exchange.send(coordinator, turn, again=exchange in again)
+                    self._note_first(exchange, coordinator, now_ms)
                 elif self._greetings.is_too_old(coordinator):
                     exchange.skip(coordinator)
                 else:
                     silent[coordinator] = None
         return list(silent)
+
+    def _note_first(self, exchange: Exchange, coordinator: bytes, now_ms: int) -> None:
+        """Begin the pause with the first message to a coordinator, which may have waited for its greeting."""
+        if coordinator not in self._sent_to[exchange]:
+            self._sent_to[exchange].add(coordinator)
+            self._backoffs[exchange].reset()
+            self._backoffs[exchange].sent(now_ms, _size(exchange))
 
 
 def _life_ms(exchange: Exchange) -> float:

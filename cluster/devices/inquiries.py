@@ -47,6 +47,7 @@ class InquiringDevice(Device):
         self._swaps = SwapSearch(wallet, turn.random())
         self._swaps.ask(self._turning.all, turn)
         self._backoff.reset()
+        self._backoff.sent(now.monotonic_ms)
         return self._swaps, self._said(turn)
 
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
@@ -55,6 +56,7 @@ class InquiringDevice(Device):
         self._call = ServiceCall(turn.random(), request, self._turning.all)
         self._call.ask(turn)
         self._backoff.reset()
+        self._backoff.sent(now.monotonic_ms, len(request))
         return self._call, self._said(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
