@@ -31,7 +31,7 @@ MAX_QUERIES = 32
 ROUND_MS, PER_ROUND = 250, 16
 """New votes are sent after 250 ms, by when most requests are signed, and for at most 16 requests per receiver."""
 
-VERDICTS_PER_HELLO = 192
+VERDICTS_PER_HELLO = 128
 """How many verdicts a node is shown between two of its greetings, apart from those on rescues and refused requests.
 
 Votes get no answer, so the greetings set the pace: a node that is too busy to greet is sent no more.
@@ -151,6 +151,8 @@ class ActivityHandler:
                     job for i in request_ids if (job := self._jobs.whole.get(i)) and job.state == State.OPEN
                 ]
                 waiting = jobs if self._presence.serves(receiver, now_ms) else []
+                if len(waiting) > PER_ROUND:
+                    waiting = [job for job in waiting if not _can_wait_for_verdict(job, receiver)]
                 self._unsent[receiver] = dict.fromkeys(job.request_id for job in waiting)
                 self._send_round(waiting, receiver, turn)
             self._due_ms = now_ms + ROUND_MS if any(self._unsent.values()) else None
@@ -169,3 +171,8 @@ class ActivityHandler:
 
 def _is_urgent(job: Job) -> bool:
     return job.is_urgent or any(is_owners_refusal(verdict) for verdict, _ in job.verdicts.values())
+
+
+def _can_wait_for_verdict(job: Job, receiver: bytes) -> bool:
+    """Return True if a node has yet to judge a request. Its verdict schedules the votes again."""
+    return receiver in job.nodes and receiver not in job.verdicts and not _is_urgent(job)

@@ -251,3 +251,12 @@ def test_a_reconnection_leaves_a_large_message_the_time_to_arrive():
     backoff.sent(0, 480_000)
     backoff.reset()
     assert not backoff.is_due(9_600) and backoff.is_due(12_000)
+
+
+def test_a_node_gets_no_votes_on_a_backlog_that_it_has_yet_to_judge():
+    world = BacklogWorld()
+    world.fill(40)
+    world.loses = lambda envelope: envelope.kind is Kind.PROPOSE
+    world.restart("coord")
+    world.run(ms=10_000)
+    assert world.times(Kind.PROPOSE) and not world.times(Kind.ACTIVITY)
