@@ -89,7 +89,7 @@ def test_one_refusal_ends_a_payment_that_needs_every_member(world):
 
 
 def test_a_request_that_nobody_answers_expires(world):
-    assert world.failure(waiting(world, life_ms=2_000)).tag == PayTrouble.EXPIRED
+    assert world.failure(waiting(world, life_ms=20_000)).tag == PayTrouble.EXPIRED
 
 
 def test_nobody_is_asked_about_an_invoice_that_has_expired_meanwhile(world):
