@@ -157,7 +157,7 @@ class Coordinator:
         route([Kind.HELLO], self._hello)
         route([Kind.REQUEST], self._request_signature)
         route([Kind.COSIGNED], self._cosigned)
-        route(_SESSION_KINDS, self.signing.receive)
+        route(_SESSION_KINDS, self.signing.answers.receive)
         route([Kind.KEYGEN_REQUEST], self.keygen.request)
         route(KEYGEN_KINDS - {Kind.KEYGEN_REQUEST, Kind.RECOVERY_ACK}, self.keygen.receive)
         route([Kind.RECOVERY_ACK], self._acknowledged)

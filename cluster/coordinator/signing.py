@@ -1,5 +1,4 @@
-"""The coordinator's signing flow: accept a request, propose it, collect verdicts and nonces, and handle
-timeouts.
+"""The coordinator's signing flow: accept a request, propose it, and handle timeouts.
 
 The coordinator makes no decision about money. It only relays messages, chooses the signers and aggregates their
 partial signatures.
@@ -16,47 +15,22 @@ from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
 from cluster.coordinator.news import PaymentNotifier
+from cluster.coordinator.node_answers import NodeAnswers
 from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import SigningReplies
-from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, LONGEST_PAUSE_MS
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
+from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
-from cluster.protocol.messages.kinds import (
-    MAX_INPUTS,
-    NO_ID,
-    Busy,
-    Cosigned,
-    Decision,
-    Final,
-    Gone,
-    Header,
-    Kind,
-    Nonces,
-    PartialSignatures,
-    Request,
-    Verdict,
-    Withdraw,
-)
-from cluster.protocol.records.journal import (
-    ClosedRecord,
-    ClosingRecord,
-    ComplaintRecord,
-    CosigningRecord,
-    RequestRecord,
-)
+from cluster.protocol.messages.kinds import MAX_INPUTS, Busy, Cosigned, Header, Kind, Request
+from cluster.protocol.records.journal import ClosedRecord, CosigningRecord, RequestRecord
 from cluster.protocol.records.past import RecordLog
-from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
-from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
-
-UNJUDGED_MS = 20_000
-"""When first to poll a node whose verdict waits on its peers. It sends the verdict only once, which may get lost."""
 
 LOOK_EVERY_MS = 100
 """The minimum interval between timeout checks, so that they do not run for every incoming message.
@@ -81,6 +55,9 @@ class SigningHandler:
         self.choice = choice = QuorumSelector(roster, presence)
         self._asking = ProposalFanout(presence, choice, self.calls, self.news)
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies, self.calls)
+        self.answers = NodeAnswers(
+            roster, wallets, self.jobs, self.sessions, self._asking, self.calls, self.news, self._replies
+        )
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._checked_at_ms: int | None = None
         self._asked: dict[bytes, tuple[int, dict[bytes, bool]]] = {}
@@ -215,139 +192,6 @@ class SigningHandler:
             self._replies.send_ended(trace, self._wallets[trace.wallet_id].charter, turn)
             return True
         return False
-
-    # Messages from nodes.
-
-    def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a signing message from a node. Raise BadMessage if it is invalid."""
-        node = message.header.sender
-        trace = self.jobs.trace(message.header.request_id)
-        if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
-            if isinstance(message.body, Busy):
-                wait_ms = max(FIRST_PAUSE_MS, min(message.body.retry_after_ms, LONGEST_PAUSE_MS))
-                self.news.busy(node, trace.request_id, wait_ms, turn.now)
-            self._resend_final(trace.final, message, turn)
-            return
-        job = self.jobs.whole.get(message.header.request_id)
-        if job is None:
-            raise BadMessage("request-unknown", "unknown request")
-        if job.subject.wallet.charter.participant(node) is None:
-            if self._roster.has_changed_nodes:
-                return  # it may be a member in another share epoch
-            raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
-        if message.header.wallet_id != job.subject.wallet.wallet_id:
-            raise BadMessage("letter-wallet", "the message's wallet id differs from that of its request")
-        if job.state != State.OPEN:
-            # A late signature still counts, unless the client no longer wants it.
-            if isinstance(message.body, PartialSignatures) and not job.withdrawn:
-                self.sessions.psigs(job, message, message.body, turn)
-            return
-        self._dispatch(job, message, turn)
-        self._asking.go_on(job, turn)
-        self.sessions.advance(job, turn)
-
-    def _dispatch(self, job: Job, message: Message, turn: Turn) -> None:
-        node = message.header.sender
-        job.stalled.discard(node)
-        match message.body:
-            case Verdict():
-                self._verdict(job, message, message.body, turn)
-            case Nonces() if job.subject.is_channel_payment:
-                pass
-            case Nonces():
-                self._nonces(job, message, message.body, turn)
-            case Withdraw():
-                job.verdicts.pop(node, None)
-                self.sessions.lost(job, node, turn)
-                self._replies.report(job, turn)
-            case Gone(about=about):
-                self.sessions.lost(job, node, turn, about)
-            case PartialSignatures():
-                self.sessions.psigs(job, message, message.body, turn)
-            case Busy(retry_after_ms=retry_after_ms):
-                self.calls.busy(job, node, retry_after_ms, turn.now.monotonic_ms)
-            case _:
-                raise BadMessage(
-                    "letter-kind", f"unexpected {message.header.kind.name} message at the coordinator"
-                )
-
-    def _resend_final(self, final: Final | None, message: Message, turn: Turn) -> None:
-        """Send the final transaction to a node whose message shows that it missed the end of the request."""
-        header = message.header
-        if final is not None and header.kind in {Kind.VERDICT, Kind.PARTIAL_SIGNATURES}:
-            turn.send_about(header, Kind.FINAL, header.sender, final)
-
-    def _verdict(self, job: Job, message: Message, verdict: Verdict, turn: Turn) -> None:
-        charter = job.subject.wallet.charter
-        # Be stricter than the signers, or one whose clock is behind ours would reject our order.
-        read_verdict(message.signed, charter, job.subject.request_id, turn.now.wall_ms, skew_ms=CLOCK_SKEW_MS)
-        node = message.header.sender
-        if verdict.decision is Decision.APPROVE and verdict.spend_id != job.subject.spend_id:
-            raise BadMessage(
-                "verdict-spend",
-                "the verdict approves a different transaction than the one in this request",
-            )
-        before = job.verdicts.get(node)
-        job.verdicts[node] = (verdict, message.signed)
-        job.ask_again_at_ms.pop(node, None)
-        if verdict.decision is Decision.WAIT and verdict.policy_digest == NO_ID:
-            job.ask_again_at_ms[node] = turn.now.monotonic_ms + UNJUDGED_MS
-        else:
-            job.backoff(Kind.PROPOSE, node).reset()
-            job.backoff(Kind.NONCE_REQUEST, node).reset()
-        if verdict.decision is Decision.APPROVE:
-            job.approved_at_ms[node] = turn.now.monotonic_ms
-            if job.subject.is_channel_payment:  # it gets no order from this handler
-                self.sessions.send_rejections(job, node, turn)
-        else:
-            self.sessions.lost(job, node, turn)
-        if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
-            self._judge_refusals(job, turn)
-            job.untold = True
-        if job.untold and is_owners_refusal(verdict):
-            self._replies.send_to_client(job, job.subject.client, turn)
-        elif job.untold and verdict.decision is not Decision.APPROVE:  # approvals are reported in batches
-            self._replies.report(job, turn)
-
-    def _judge_refusals(self, job: Job, turn: Turn) -> None:
-        """Close the request if so many nodes refuse that no quorum remains, and keep the proof for the others."""
-        refusals = {n: signed for n, (v, signed) in job.verdicts.items() if v.decision is Decision.REFUSE}
-        gone = job.subject.wallet.charter.participants(refusals)
-        if job.state != State.OPEN or job.is_sending or job.subject.possible_without(gone):
-            return
-        if set(job.nodes) - refusals.keys():
-            proof = CloseRelay(job.client, None, tuple(refusals.values()))
-            turn.store(ClosingRecord(turn.now.wall_ms, job.request_id, proof), job.wallet_id)
-        self.sessions.close(job, "refused", turn)
-
-    def _nonces(self, job: Job, message: Message, body: Nonces, turn: Turn) -> None:
-        node = message.header.sender
-        job.approved_at_ms.pop(node, None)
-        if message.header.session_id != NO_ID:
-            raise BadMessage(
-                "nonces-used",
-                "the nonces already belong to a signing session and cannot be used for a new one",
-            )
-        if len(body.pubnonces) != job.subject.nonce_count:
-            raise BadMessage("nonces-count", "wrong number of nonces for the request's inputs")
-        if not job.subject.route.group.nonces_valid(body.pubnonces):
-            if node not in job.culprits:
-                job.culprits[node] = "nonces-invalid"
-                turn.store(
-                    ComplaintRecord(turn.now.wall_ms, node, "nonces-invalid", (message.signed,)),
-                    job.subject.wallet.wallet_id,
-                )
-                self._replies.send_to_client(job, job.subject.client, turn)
-            return
-        used = {s.pubnonces for session in job.sessions for s in session.signers}
-        if body.pubnonces and body.pubnonces in used:
-            return
-        job.asked_at_ms.pop(node, None)
-        job.backoff(Kind.NONCE_REQUEST, node).reset()
-        job.nonces[node] = (body, message.signed)
-        if node in job.arrivals:
-            job.arrivals.remove(node)
-        job.arrivals.append(node)
 
     # Timers and node events.
 
