@@ -24,6 +24,7 @@ from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.following import Following, needs_resend
+from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
 from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
@@ -56,7 +57,6 @@ from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.swaps import SwapsRelay
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
-from cluster.protocol.records.drills import DrillPassed
 from cluster.protocol.records.journal import (
     CharterRecord,
     ClosedRecord,
@@ -405,7 +405,7 @@ class Client(InquiringDevice):
         subject, at_ms = view.subject, turn.now.wall_ms
         match reply:
             case Status():
-                self._receive_state(view, reply, turn.now)
+                receive_state(self._turning, view, reply, turn.now)
             case PartlySigned():
                 view.receive_parts(reply.parts)
                 if view.final is None and not view.asked.parts:
@@ -429,66 +429,12 @@ class Client(InquiringDevice):
     def _receive_drill(self, drill: DrillView, reply: Status | DrillFinal, sender: bytes, turn: Turn) -> None:
         if isinstance(reply, DrillFinal):
             drill.receive(reply, self.roster.cluster_id)
-        if not drill.over and self._drill_ends(drill, sender):
-            self._end_drill(drill, reply, turn)
-
-    def _end_drill(self, drill: DrillView, reply: Status | DrillFinal, turn: Turn) -> None:
-        if isinstance(reply, Status):
-            drill.reject(next(iter(reply.codes), "rejected"))
-            return
-        drill.over = True
-        if drill.whole:
-            record = DrillPassed(turn.now.wall_ms, drill.drill_id, tuple(sorted(drill.proven)))
-            turn.store(record, drill.wallet.wallet_id)
+        settle_drill(self._turning, drill, reply, sender, turn)
 
     def _receive_from_other(self, request_id: bytes, reply: Status | Busy) -> None:
         """Handle a status from a standby coordinator. If it says that the request is open, forget reported failures."""
         if request_id in self.signing and isinstance(reply, Status) and reply.state not in ENDED:
             self.signing[request_id].given_up_by.clear()
-
-    def _receive_state(self, view: SigningView, status: Status, now: Now) -> None:
-        """Apply a request's status. A failure is final only if all coordinators report it or signed verdicts
-        prove it.
-        """
-        if (
-            status.codes == ("request-unknown",)
-            and view.state == StatusState.UNSENT
-            and self.coordinator in view.open_at
-        ):
-            return  # it lost the request while another coordinator was used, and is sent it again
-        try:
-            view.receive(status, now.wall_ms)
-        except BadMessage:
-            view.reset_claims()  # discard everything that this coordinator reported
-            self._turning.doubt(self.coordinator)
-            raise
-        given_up = view.final is None and (view.state in ENDED or view.hopeless)
-        if not given_up:
-            view.given_up_by.clear()  # every coordinator must report the failure again
-        elif not view.is_over(now.wall_ms) and not self._has_failed_everywhere(view):
-            view.reset_claims()
-
-    def _has_failed_everywhere(self, view: SigningView) -> bool:
-        """Like `_asked_all`. Under a backlog, a failover may pass a coordinator before this request had its turn."""
-        if not view.given_up_by:
-            view.asked_at.clear()
-        view.asked_at.add(self.coordinator)
-        if self._asked_all(view) and view.asked_at.issuperset(self._turning.all):
-            return True
-        self._turning.doubt(self.coordinator)
-        return False
-
-    def _drill_ends(self, drill: DrillView, sender: bytes) -> bool:
-        """Return True if a drill (test signature) is over: all nodes signed, or no other coordinator is left to ask."""
-        return drill.whole or (sender == self.coordinator and self._asked_all(drill))
-
-    def _asked_all(self, view: SigningView | DrillView) -> bool:
-        """Note that the current coordinator gave up. Return True if all were tried; otherwise schedule a failover."""
-        since = view.given_up_by.setdefault(self.coordinator, self._turning.turned)
-        if since < self._turning.turned or len(view.given_up_by) == len(self._turning.all):
-            return True
-        self._turning.doubt(self.coordinator)
-        return False
 
     def _receive_cluster(self, status: Status) -> None:
         """Store the coordinator's report of which nodes are online, with each node's signed heartbeat."""
