@@ -287,7 +287,7 @@ class _Link:
             return
         connection, person = self.connection, self.person
         try:
-            for _ in connection.rounds():
+            for _ in connection.rounds(until=lambda: self.has_freeze_waiting):
                 connection.send(person.look(None, now(), os.urandom(32)))
                 connection.send(person.poll_proposals(now(), os.urandom(32)))
                 # Once the coordinator is known to be away, the page must not wait for it again and again.

@@ -216,15 +216,17 @@ class _Connection:
             self._release_lock()  # the command may prompt the user next
         return until()
 
-    def _await_dialling(self, endpoints: Collection[NodeEndpoint]) -> None:
-        """Run the event loop until one of these connections is up, or the first attempt of each has failed."""
+    def _await_dialling(
+        self, endpoints: Collection[NodeEndpoint], until: Callable[[], bool] = lambda: False
+    ) -> None:
+        """Run the event loop until a connection is up, the first attempt of each has failed, or `until()` is true."""
         if not _is_dialling(endpoints):
             return
         started = time.monotonic()
 
         def enough() -> bool:
             self._release_lock(LOCK_HOLD_S)
-            return not _is_dialling(endpoints) or time.monotonic() - started > CONNECT_S
+            return until() or not _is_dialling(endpoints) or time.monotonic() - started > CONNECT_S
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
@@ -330,12 +332,15 @@ class PersonConnection(_Connection):
     def _carried(self) -> frozenset[Held] | None:
         return self._carry(self._party, self._keys) if self.datadir.carrier_file.exists() else None
 
-    def rounds(self) -> Iterator[None]:
-        """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests."""
+    def rounds(self, until: Callable[[], bool] = lambda: False) -> Iterator[None]:
+        """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests.
+
+        Once `until()` is true, no further connection is waited for.
+        """
         first = self.person.coordinator
         yield
         for identity, endpoint in self._endpoints.items():
-            if identity != first and self._reached(endpoint):
+            if identity != first and self._reached(endpoint, until):
                 self.send(self.person.use_coordinator(identity, now(), os.urandom(32)))
                 yield
 
@@ -357,12 +362,13 @@ class PersonConnection(_Connection):
         """Return the spends that this approver approved earlier and that conflict with `spend`."""
         return approved_before(self._party.records, self.person.wallets, spend)
 
-    def _reached(self, endpoint: NodeEndpoint) -> bool:
+    def _reached(self, endpoint: NodeEndpoint, until: Callable[[], bool]) -> bool:
         """Wait OTHER_COORDINATOR_WAIT_S for a connection, or as long as its first attempt. Return True if it is up."""
         self.wait(
-            lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, OTHER_COORDINATOR_WAIT_S
+            lambda: until() or endpoint.connected() or endpoint.state is LinkState.REFUSED,
+            OTHER_COORDINATOR_WAIT_S,
         )
-        self._await_dialling([endpoint])
+        self._await_dialling([endpoint], until)
         return endpoint.connected()
 
 

@@ -7,6 +7,7 @@ from worlds.world import World
 
 from assent.ui.treasurer import Treasurer, _Link
 from cluster.errors import PeerError
+from cluster.process.device_connection import PersonConnection
 from cluster.protocol.messages.kinds import Kind
 
 
@@ -47,6 +48,28 @@ def test_a_freeze_ends_a_running_fetch():
         treasurer.ask({"do": "freeze"}, None)
         ended.append(until())
 
-    link.connection = SimpleNamespace(rounds=lambda: range(2), send=lambda step: None, wait=wait)
+    link.connection = SimpleNamespace(rounds=lambda until: range(2), send=lambda step: None, wait=wait)
     link._look()
     assert ended == [False, True] and not link._fault
+
+
+def test_a_freeze_ends_the_wait_for_a_spare_coordinator_that_is_off():
+    link, connection, ended = object.__new__(_Link), object.__new__(PersonConnection), []
+    link.person = connection.person = World(people={"ann": ("treasurer",)}).person("ann")
+    link.connection, link._fault, link._look_at_s, link._catch_up = connection, "", 0, lambda: None
+
+    def connected():
+        link.has_freeze_waiting = True
+        return False
+
+    def wait(until, timeout_s=None):
+        until()
+        if link.has_freeze_waiting:
+            ended.append(until())
+
+    connection._endpoints = {
+        b"spare": SimpleNamespace(connected=connected, is_dialling=lambda: True, state=None)
+    }
+    connection._driver, connection.wait, connection.send = SimpleNamespace(run=wait), wait, lambda step: None
+    link._look()
+    assert ended == [True, True]
