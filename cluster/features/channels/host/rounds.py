@@ -94,6 +94,8 @@ class Rounds:
         """By member, when it was last sent a state, and the pause if it does not answer."""
         self._sender = Sender()
         self._nonces: Inbox | None = None
+        self._reminded: set[int] = set()
+        """The members to which the certificate was repeated in this turn."""
 
     def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
         """Send orders in a message of their own to those of `members` that can be reached."""
@@ -106,6 +108,7 @@ class Rounds:
     def flush(self) -> None:
         """Send the orders of this turn, in one message for each member."""
         self._outbox.flush()
+        self._reminded.clear()
 
     def catch_up(self, member: int) -> None:
         """Send a member the newest certified state, unless it was sent a moment ago."""
@@ -221,7 +224,9 @@ class Rounds:
         """Send silent members the certificate that may have been lost with their order, or they would refuse it."""
         if (certificate := self._records.certificate) is not None:
             silent = {member for answers in rounds for member in answers.waiting - answers.refused.keys()}
-            self.tell(sorted(silent), Certified(certificate))
+            # A member takes only `MAX_ALIKE` from one message, so a copy for each channel could displace a new one.
+            self.tell(sorted(silent - self._reminded), Certified(certificate))
+            self._reminded |= silent
 
     def _put(
         self, orders: Sequence[Order], open_ones: Mapping[int, Answers[_R]], inbox: Inbox, sending: int

@@ -11,10 +11,21 @@ from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS, EMPTY_ENTR
 from cluster.features.channels.host.money import REFILL_MS
 from cluster.features.channels.host.order_window import KEEP_MS, WINDOW_BYTES, OrderWindow
 from cluster.features.channels.host.outbox import Outbox
+from cluster.features.channels.host.preimage_relay import PreimageRelay
 from cluster.features.channels.host.preimages import ENTER_AFTER_MS
-from cluster.features.channels.host.rounds import STEADY_ORDERS
-from cluster.features.channels.protocol.orders import NOT_READY, CatchUp, Orders, Propose, Refused
-from cluster.features.channels.protocol.payment_orders import AskPayment
+from cluster.features.channels.host.rounds import RESEND_MS, STEADY_ORDERS
+from cluster.features.channels.protocol.orders import (
+    MAX_ALIKE,
+    NOT_READY,
+    AskLog,
+    CatchUp,
+    Certified,
+    Log,
+    Orders,
+    Propose,
+    Refused,
+)
+from cluster.features.channels.protocol.payment_orders import AskPayment, ShowPreimage
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.protocol.signing_orders import AskNonces, SignCommitment
 from lightning.values import decode, encode
@@ -103,6 +114,30 @@ def test_the_preimage_of_a_forward_waits_for_no_answer():
     world.wait(lambda: parts.preimages.unlogged)
     parts.context.now_ms += ENTER_AFTER_MS
     assert parts.preimages.is_overdue(expects_answer=lambda channel_id: True)
+
+
+def test_the_preimage_of_a_forward_is_relayed_only_once_its_entry_is_overdue(monkeypatch):
+    world, told = Router(), []
+    parts, forward = world.hosted().parts, world.offer()
+    world.wait(lambda: parts.preimages.unlogged)
+    monkeypatch.setattr(parts.rounds, "tell", lambda members, order: told.append((members, order)))
+    PreimageRelay(parts).worker.run(parts.context.now_ms)
+    assert not told
+    parts.context.now_ms += ENTER_AFTER_MS
+    PreimageRelay(parts).worker.run(parts.context.now_ms)
+    assert told == [([0, 1, 2], ShowPreimage(forward.preimage))]
+
+
+def test_a_silent_member_gets_one_certificate_ahead_of_all_repeated_orders(sent):
+    parts = Distant(2, 3).accept().hosted().parts
+    jobs = [parts.rounds.ask(AskLog(), Log, need=1, members=[0]) for _ in range(MAX_ALIKE)]
+    for ahead in ([], [Certified], [Certified]):
+        sent.clear()
+        for job in jobs:
+            next(job)
+        parts.rounds.flush()
+        assert list(map(type, sent)) == ahead + [AskLog] * MAX_ALIKE
+        parts.context.now_ms += RESEND_MS + parts.members.round_trip_ms
 
 
 def test_other_orders_pass_a_backlog_of_payments(sent, monkeypatch):
