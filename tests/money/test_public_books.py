@@ -6,10 +6,12 @@ import pytest
 from money.test_changing_the_host import purse  # noqa: F401
 from money.test_channel_money import CHANNELS
 from money.test_unstored_receipts import booked, hand_over, serve, unexplained_msat
+from worlds.btcd import MINER
 from worlds.channel_members import HOST, OTHER
 from worlds.homely import PASS
 from worlds.unstored import MSAT, sell, sign
 
+from assent._client import holdings
 from assent._client.books.channel_rows import ChannelRows
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import news_line
@@ -18,9 +20,10 @@ from assent._client.service_config import read_service_config
 from assent.cli.call import Call
 from assent.cli.member import new_words
 from assent.service.channels import ChannelWorker
-from cluster.errors import UsageError
+from cluster.errors import NoQuorum, UsageError
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
+from taproot import WalletPath
 
 # ruff: noqa: F811 -- fixtures
 
@@ -142,3 +145,15 @@ def test_receipts_are_booked_before_new_seed_words_are_made(purse, monkeypatch):
         new_words.with_successor(Mock(), device, Mock(own=Mock(seats=[None, Mock(kind="client")])), None)
     with purse.opened() as (_, wallet):
         assert [it.payment_hash for it in lightning_history(wallet.ledger)] == sold
+
+
+def test_an_unsent_payment_on_the_chain_hides_no_receipt_from_the_history(purse):
+    [sold] = sell(purse.cluster)
+    serve(purse)
+    purse.node.confirm(purse.node.tx([], [(purse.cluster.wallet.public.script(WalletPath(0, 0)), 9_000_000)]))
+    for name in purse.cluster.node_names:
+        purse.cluster.stop(name)
+    purse("pay", MINER, "100000sat", "--fee", "2sat/vB", "--wait", "1s", *CHANNELS, fails=NoQuorum.exit_code)
+    with purse.opened() as (_, wallet):
+        history = holdings.history(wallet)
+    assert history.unfinished and [entry.payment_hash for entry in history.lightning] == [sold]
