@@ -117,7 +117,9 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
     own_parties = tuple(
         read_public_part(read_file(public_file(node.beside(role)))) for role in COMPANION_ROLES
     )
-    wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
+    wanted = ExpectedDevices(
+        invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms, invited.offline
+    )
     coordinator = node.beside("coordinator")
     policies, wish = built_in_policy_texts(), invited.wish(load_rescue(coordinator), load_tiers(coordinator))
 

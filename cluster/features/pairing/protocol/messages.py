@@ -45,7 +45,7 @@ MAX_DEVICES = 15
 """The maximum number of devices in one pairing."""
 
 CURRENT = b"\n\t\n"
-"""Ends the public key file in the messages of a device that reads today's ready policies.
+"""Ends the public key file in the messages of a device of release 14 or later, which reads today's ready policies.
 
 An older server refuses any new field, and an air-gapped signer cannot try twice, but all ignore white space in JSON.
 """

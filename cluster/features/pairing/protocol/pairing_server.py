@@ -57,6 +57,8 @@ class ExpectedDevices:
     nodes: int
     people: int
     ends_at_ms: int
+    air_gapped: tuple[str, ...] = ()
+    """The names of the air-gapped signers. They never connect, so only they may run a release before 14."""
 
     @property
     def devices(self) -> int:
@@ -175,6 +177,8 @@ class PairingServer:
         now_ms: int,
     ) -> Trouble:
         """Register a joining device, and build the plan if it is the last. Return an error code, or "" on success."""
+        if not said.part.endswith(CURRENT) and part.name not in self.wanted.air_gapped:
+            return "version"
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (
             known is None or known.file != said.part or self._clients.get(part.identity) != client

@@ -51,6 +51,7 @@ def changing_clients(server, change, version=2):
 def test_a_wallet_gets_todays_policies_unless_a_device_cannot_read_them(has_older):
     server, home, desk, phone = devices()
     if has_older:
+        server.wanted = dataclasses.replace(server.wanted, air_gapped=("phone",))
 
         class Older:
             receive = staticmethod(phone.receive)
@@ -64,6 +65,18 @@ def test_a_wallet_gets_todays_policies_unless_a_device_cannot_read_them(has_olde
     assert ("counts: unasked" in home.read.plan.policies[0]) != has_older
     for node, text in zip(home.read.roster.nodes, home.read.plan.policies, strict=True):
         assert built_in_name("solo", node, text, home.read.roster, READY)
+
+
+def test_a_device_of_release_13_is_refused_at_once_and_joins_after_its_upgrade():
+    server, home, desk, phone = devices()
+    meet(server, home, phone, rounds=1)
+    with (
+        patch("cluster.features.pairing.protocol.participant.CURRENT", b""),
+        raises_code(Refused, "pairing-version"),
+    ):
+        meet(server, desk, rounds=1)
+    meet(server, home, desk, phone)
+    assert desk.words == home.words is not None
 
 
 def test_a_computer_gets_a_client_and_the_first_devices_comes_first():

@@ -9,6 +9,7 @@ from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, s
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.features.pairing.protocol.messages import (
+    CURRENT,
     TROUBLE,
     DeviceMessage,
     ServerReply,
@@ -364,7 +365,7 @@ def sit(at, invitation, part, me):
     from cluster.protocol.roster.public_part import write_public_part
 
     made = commitment(part.identity, bytes(32))
-    said = DeviceMessage(1, invitation.meeting, write_public_part(part, me.identity), made)
+    said = DeviceMessage(1, invitation.meeting, write_public_part(part, me.identity) + CURRENT, made)
     return read_server_reply(at.receive(signed(said, me.identity), 0))
 
 
