@@ -233,6 +233,9 @@ class _Listener:
         rate_kvb = sweep.parts[0].rate_kvb if sweep.parts else None
         signed = finish_without_coordinator(datadir, self.rescued.wallet, result, rate_kvb, progress)
         report.give([signed], report.remains(sweep, [signed]) | {"coins": len(result.subject.spend.inputs)})
+        call.output.talk(
+            "once it is confirmed and no coins are left, stop the nodes, and start them again without --rescue"
+        )
 
 
 def _run_with_coordinator(call: Call, run: RescueRun, report: _Report, timeout_s: int) -> None:
@@ -368,6 +371,10 @@ class _Report:
         facts = {"wallet": first.wallet, "state": "final", **_facts(first), **remains}
         lines = "\n".join(each.transaction.hex() for each in signed)
         self.output.give({**facts, "transactions": list(map(_facts, signed))}, lines)
+        # These lines come last, because a transaction can fill the screen.
+        for rescued in signed:
+            step = "is broadcast;" if rescued.is_broadcast else "is printed above; broadcast it, and"
+            self.output.talk(f"transaction {rescued.txid} {step} check that it confirms")
 
 
 def _facts(signed: SignedRescue) -> dict[str, object]:

@@ -113,6 +113,7 @@ def test_without_a_backend_each_list_is_signed_and_printed_and_broadcast_later(p
     results = [pocket(*rescue(), *option) for option in options]
     assert [(result["state"], result["outcome"]) for result in results] == [("final", "pending")] * 2
     assert "Broadcast this transaction" in pocket.said
+    assert f"transaction {results[-1]['txid']} is printed above; broadcast it" in pocket.said
     pocket.node.away = False
     pocket("payments")
     assert [tx.raw.hex() for tx in pocket.node.pool.values()] == [result["transaction"] for result in results]
@@ -145,6 +146,8 @@ def test_a_client_records_a_rescue_that_it_gathered_without_a_coordinator(pocket
         unsigned(pocket, *rescue(earlier_rate))
     result = pocket(*rescue(), "--listen", "tcp://127.0.0.1:7400")
     assert (result["outcome"], result["payment"]["status"]) == ("paid", "broadcast")
+    assert f"transaction {result['txid']} is broadcast" in pocket.said
+    assert "without --rescue" in pocket.said
     pocket.node.pool.clear()
     still_open = [payment["id"] for payment in pocket("payments", "--most", "0")["payments"]]
     assert still_open == [result["payment"]["id"]]
