@@ -156,6 +156,11 @@ class CrossChecked:
         for source in self._sources:
             source.recheck(scripts)
 
+    def review(self, likely: Iterable[bytes]) -> float:
+        """Have every backend refetch a few histories, and return the longest pause that any needs."""
+        likely = list(likely)
+        return max(source.review(likely) for source in self._sources)
+
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return (height, txid) of every confirmed transaction that any backend lists for the queried scripts."""
         return {entry for source in self._sources for entry in source.indexed()}

@@ -120,6 +120,10 @@ class Electrum(Server):
         for script in scripts:
             self._histories.changed(script_hash(script))
 
+    def review(self, likely: Iterable[bytes]) -> float:
+        """Refetch a few histories, so that `indexed` lists what was never announced. Return the pause in seconds."""
+        return self._histories.review(likely)
+
     def merkle_proof(self, height: int, txid: bytes) -> MerkleProof | None:
         """Return the proof of a transaction in the block at `height`."""
         name = txid[::-1].hex()

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
+from heapq import nsmallest
 from typing import Any
 
 from chain.connection import parsing_reply
@@ -14,6 +16,14 @@ from chain.source import ChainFault, Reporter, Step
 SUBSCRIBE = "blockchain.scripthash.subscribe"
 _GET_HISTORY = "blockchain.scripthash.get_history"
 _AT_ONCE = 250
+
+_PER_REVIEW = 10
+
+_HISTORY_COST, _ENTRY_COST = 0.5, 0.025
+"""What ElectrumX charges by default for a history and for each confirmed entry, with the bandwidth, rounded up."""
+
+_REVIEW_SHARE = 0.25
+"""The part of a connection's allowance that reviews may use."""
 
 Entry = tuple[int, bytes]
 """A height (0 or less in the mempool) and a txid in internal order."""
@@ -37,6 +47,8 @@ class Histories:
         self._stale: set[str] = set()
         self._polled: set[str] = set()
         self._can_subscribe = True
+        self._reviews = 0
+        self._last_review = Counter[str]()
 
     def changed(self, key: str) -> None:
         """Mark the cached transaction history of the script hash `key` as stale, so that it is fetched again."""
@@ -73,6 +85,22 @@ class Histories:
         self._refresh(self._stale - self._polled)
         return {entry for key, history in self._known.items() if key not in self._polled for entry in history}
 
+    def review(self, likely: Iterable[bytes]) -> float:
+        """Refetch the subscribed histories whose turn it is. Up to half of them are those of `likely` scripts.
+
+        Return the pause in seconds that keeps reviews within ElectrumX's default limits.
+        """
+        subscribed = self._known.keys() - self._polled
+        last_review = self._last_review.__getitem__
+        keys = nsmallest(_PER_REVIEW // 2, subscribed.intersection(map(script_hash, likely)), last_review)
+        keys += nsmallest(_PER_REVIEW - len(keys), subscribed.difference(keys), last_review)
+        self._reviews += 1
+        for key in keys:
+            self._last_review[key] = self._reviews
+        self._refresh(keys, nudge=False)
+        cost = sum(_HISTORY_COST + _ENTRY_COST * len(self._known[key]) for key in keys)
+        return cost / (_REVIEW_SHARE * _allowance_per_s(len(subscribed)))
+
     def _subscribe(self, keys: Sequence[str]) -> None:
         done = 0
         # Subscribe to one script first, to learn whether the server supports subscriptions.
@@ -98,13 +126,13 @@ class Histories:
         if status is not None:  # None is the status of a script without history
             self._stale.add(key)
 
-    def _refresh(self, keys: Iterable[str]) -> None:
+    def _refresh(self, keys: Iterable[str], *, nudge: bool = True) -> None:
         for batch in _batches(sorted(keys)):
             self._stale.difference_update(
                 batch
             )  # first: a notification during the request makes it stale again
             with self._closing_on_fault(), parsing_reply(self._session.where):
-                histories = self._session.results([(_GET_HISTORY, [key]) for key in batch])
+                histories = self._session.results([(_GET_HISTORY, [key]) for key in batch], nudge=nudge)
                 for key, history in zip(batch, histories, strict=True):
                     self._known[key] = [
                         (int(tx["height"]), bytes.fromhex(tx["tx_hash"])[::-1]) for tx in history
@@ -118,6 +146,11 @@ class Histories:
         except ChainFault:
             self._session.close()
             raise
+
+
+def _allowance_per_s(subscriptions: int) -> float:
+    """Return how much of a connection's cost ElectrumX forgets in a second, by default."""
+    return 10_000 / (10_000 + 5 * subscriptions)
 
 
 def _batches(keys: Sequence[str]) -> Iterator[Sequence[str]]:

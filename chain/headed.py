@@ -82,6 +82,10 @@ class HeaderBackend:
     def recheck(self, scripts: Iterable[bytes]) -> None:
         """Do nothing. The Electrum backend overrides this to discard its cached transaction history of `scripts`."""
 
+    def review(self, likely: Iterable[bytes]) -> float:
+        """Do nothing, because only the Electrum backend relies on notifications."""
+        return 0.0
+
     def offer_package(self, parent: bytes, child: bytes) -> None:
         """Raise NotTaken, because only Bitcoin Core's RPC takes packages."""
         raise NotTaken("this backend takes no packages")

@@ -196,6 +196,9 @@ class Source(Protocol):
     def recheck(self, scripts: Iterable[bytes]) -> None:
         """Discard the cached transaction history of `scripts`, because another backend contradicts it."""
 
+    def review(self, likely: Iterable[bytes]) -> float:
+        """Refetch a few histories in turn, those of `likely` more often. Return the seconds until the next call."""
+
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction, and return only with evidence that it was accepted.
 

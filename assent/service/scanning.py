@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from collections import deque
+from collections.abc import Callable, Sequence
+from functools import partial
 from threading import Condition, Thread
 
 from msgspec import ValidationError, convert
@@ -23,11 +25,18 @@ from cluster.process.config import read_config
 from cluster.process.control_socket import Request
 from cluster.process.party import opened
 from cluster.protocol.wallets.wallet import Wallet
+from taproot.wallet import RECEIVE
 
 __all__ = ["Scanners"]
 
 _NOTIFIED_WITHIN_S = 2.0
 """How long after announcing a block a server may take to name the scripts that it changed. No message marks the end."""
+
+_FIRST_REVIEW_S = 600.0
+"""How long a new connection waits before its first review, since it asks about every script when it subscribes."""
+
+_LIKELY_ADDRESSES = 50
+"""How many of the newest receive addresses are reviewed more often than the rest."""
 
 _KEEP_ALIVE_S = 30.0
 _MOST_REQUESTS = 256
@@ -79,17 +88,18 @@ class _Scanner:
             with self._changed:
                 self._changed.wait_for(lambda: self._waiting, _KEEP_ALIVE_S)
                 requests = list(self._waiting.values())
-            self._serve(requests)
+            if requests:  # each sender has stored the addresses that it needs, so any request stands for all
+                self._attempt(partial(self._subscription.scan, requests[-1]))
+            else:
+                self._attempt(self._subscription.keep_alive)
             with self._changed:
                 for request in requests:
                     self._served.append(self._waiting.pop(request.id).id)
+            self._attempt(self._subscription.review)
 
-    def _serve(self, requests: list[ScanRequest]) -> None:
+    def _attempt(self, work: Callable[[], None]) -> None:
         try:
-            if requests:  # each sender has stored the addresses that it needs, so any request stands for all
-                self._subscription.scan(requests[-1])
-            else:
-                self._subscription.keep_alive()
+            work()
         except Exception as error:
             self._subscription.disconnect()
             if not isinstance(error, ChainFault):  # the sender tries the backend itself, and reports that
@@ -107,6 +117,8 @@ class _Subscription(Reporter):
         self._config: tuple[int, ...] = ()
         self._tip: Tip | None = None
         self._notified_at_s = 0.0
+        self._review_at_s = 0.0
+        self._likely: Sequence[bytes] = ()
         self.step: tuple[Step, int, int] | None = None
 
     def progress(self, step: Step, done: int, total: int) -> None:
@@ -118,12 +130,18 @@ class _Subscription(Reporter):
             self._check_config()
             self._note(self._source.follow())
 
+    def review(self) -> None:
+        """Ask about a few scripts again if that is due. The next scan stores what the server never announced."""
+        if self._source is not None and time.monotonic() >= self._review_at_s:
+            pause_s = self._source.review(self._likely)
+            self._review_at_s = time.monotonic() + max(pause_s, _KEEP_ALIVE_S)
+
     def scan(self, request: ScanRequest) -> None:
         if self._wallet is None:
             with opened(self._datadir, "client") as party:
                 self._wallet = wallets_of_client(party).by_id[request.wallet_id]
         with WalletDb.opened(self._datadir, self._wallet) as book:
-            # `assent rescan` is the remedy for a lost notification, so it gets a new connection.
+            # `assent rescan` must ask about every script at once, so it gets a new connection.
             if self._source is not None and book.scans.state.requested_from is None:
                 try:
                     return self._follow(book, self._source, request)
@@ -146,6 +164,7 @@ class _Subscription(Reporter):
         self._source = connect_backends(
             datadir.headers_file, config.network, config.chain, config.socks, self
         )
+        self._review_at_s = time.monotonic() + _FIRST_REVIEW_S
         return self._source
 
     def _follow(self, book: WalletDb, source: Source, request: ScanRequest) -> None:
@@ -162,6 +181,8 @@ class _Subscription(Reporter):
         self._check_config()
         asked_s = time.monotonic()
         follow(book, source, request.used, request.since_s, report, before_scan=await_notifications)
+        issued = max(request.used[RECEIVE], book.next_index(RECEIVE))
+        self._likely = book.watched_scripts.between((max(0, issued - _LIKELY_ADDRESSES), 0), (issued, 0))
 
     def _note(self, tip: Tip) -> None:
         if self._tip not in (None, tip):
