@@ -26,7 +26,7 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.following import Following, needs_resend
 from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
-from cluster.protocol.machine.pacing import Backoff
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity
@@ -192,6 +192,7 @@ class Client(InquiringDevice):
         self.drills[drill] = DrillView(
             wallet, SignedMessage(outgoing.letter, outgoing.signature), drill, body
         )
+        self.drills[drill].backoff.sent(now.monotonic_ms)
         return drill, self._said(turn)
 
     def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[DryRunVerdicts, Step]:
@@ -293,6 +294,8 @@ class Client(InquiringDevice):
             if view.open:
                 view.reset_claims()
                 view.backoff = Backoff()
+        for drill in self.drills.values():
+            drill.backoff = Backoff(longest_ms=ATTENDED_PAUSE_MS)
         for plan in self.keygen.values():
             if plan.wallet is None and plan.state not in ENDED:
                 plan.state = StatusState.UNSENT
@@ -300,6 +303,8 @@ class Client(InquiringDevice):
     def _reconnected(self) -> None:
         super()._reconnected()
         self._following.reset()
+        for drill in self.drills.values():
+            drill.backoff.reset()
 
     def _resend(self, turn: Turn) -> list[Outgoing]:
         return self._ask_about(self._following.take_queued(self.coordinator, turn.now), turn)
@@ -328,7 +333,10 @@ class Client(InquiringDevice):
                 unheard.append(plan.request)
             elif plan.wallet is None and plan.state not in {StatusState.FAILED, StatusState.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
-        unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
+        for drill in self.drills.values():
+            if not drill.over and not drill.rejected and drill.backoff.is_due(turn.now.monotonic_ms):
+                drill.backoff.sent(turn.now.monotonic_ms)
+                unheard.append(drill.request)
         if not asked and len(again) == len(polled):
             asked.append((NO_ID, NO_ID))  # an empty query serves as a ping
         for wallet_id, request_id in asked:

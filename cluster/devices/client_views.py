@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import ClientRequest
-from cluster.protocol.machine.pacing import Backoff
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.drills import DrillFinal, DrillNonces, DrillRequest
@@ -285,6 +285,7 @@ class DrillView:
     proven: frozenset[int] = frozenset()
     said: dict[bytes, str] = field(default_factory=dict)
     given_up_by: dict[bytes, int] = field(default_factory=dict)
+    backoff: Backoff = field(default_factory=lambda: Backoff(longest_ms=ATTENDED_PAUSE_MS))
 
     def word(self, node: bytes) -> str:
         """Return a node's result in the drill (test signature): `signs`, `silent`, or a failure code."""

@@ -9,10 +9,10 @@ import math
 from collections.abc import Container
 
 from cluster.devices.activity import ActivitySearch
-from cluster.devices.closing import Closing
+from cluster.devices.closing import Closing, ClosingWindows
 from cluster.devices.greetings import Greetings
 from cluster.devices.host_call import HostCall
-from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, FIRST_PAUSE_MS, Backoff
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 
@@ -23,7 +23,7 @@ SEARCH_LIFE_MS = 60_000
 """How long a process retries an activity query. This includes connecting, and every page on a slow link."""
 
 PER_ROUND = 16
-"""The most closings, and the most other exchanges, that are repeated at once."""
+"""The most queries and calls that are repeated at once."""
 
 Exchange = Closing | ActivitySearch | HostCall
 
@@ -36,25 +36,26 @@ class Exchanges:
         self._until_ms: dict[Exchange, float] = {}
         self._backoffs: dict[Exchange, Backoff] = {}
         self._sent_to: dict[Exchange, set[bytes]] = {}
+        self._closing_windows = ClosingWindows()
 
     def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
         self._until_ms[exchange] = turn.now.monotonic_ms + _life_ms(exchange)
-        longest_ms = FIRST_PAUSE_MS if isinstance(exchange, Closing) else ATTENDED_PAUSE_MS
-        self._backoffs[exchange] = Backoff(longest_ms=longest_ms)
-        self._sent_to[exchange] = set()
+        if not isinstance(exchange, Closing):
+            self._backoffs[exchange] = Backoff(longest_ms=ATTENDED_PAUSE_MS)
+            self._sent_to[exchange] = set()
         return self._send(turn)
 
     def repeat(self, turn: Turn) -> list[bytes]:
         """Resend the unanswered messages. Return the coordinators that must be greeted first."""
         now_ms = turn.now.monotonic_ms
-        self._backoffs = backoffs = {item: self._backoffs[item] for item in self._until_ms}
-        self._sent_to = {item: self._sent_to[item] for item in self._until_ms}
+        self._backoffs = backoffs = {
+            item: backoff for item, backoff in self._backoffs.items() if item in self._until_ms
+        }
+        self._sent_to = {item: self._sent_to[item] for item in backoffs}
         due = [item for item in backoffs if item.awaited and backoffs[item].is_due(now_ms)]
         due.sort(key=lambda item: backoffs[item].due_ms)
-        closings = [item for item in due if isinstance(item, Closing)]
-        others = [item for item in due if not isinstance(item, Closing)]
-        chosen: list[Exchange] = [*closings[:PER_ROUND], *others[:PER_ROUND]]
+        chosen = due[:PER_ROUND]
         for exchange in chosen:
             backoffs[exchange].sent(now_ms, _size(exchange))
         return self._send(turn, again=chosen)
@@ -68,20 +69,24 @@ class Exchanges:
         """Pass a coordinator's greeting or reply to every exchange, and send what can be sent next."""
         for exchange in self._until_ms:
             exchange.receive(message)
+        self._closing_windows.receive(message, turn.now.monotonic_ms)
         self._send(turn)
 
     def _send(self, turn: Turn, *, again: Container[Exchange] = ()) -> list[bytes]:
         now_ms, silent = turn.now.monotonic_ms, dict[bytes, None]()
         self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
+        closings = [exchange for exchange in self._until_ms if isinstance(exchange, Closing)]
+        for coordinator in self._greetings.boot_ids():
+            self._closing_windows.send(closings, coordinator, turn)
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
-                if self._greetings.has_greeted(coordinator):
+                if self._greetings.is_too_old(coordinator):
+                    exchange.skip(coordinator)
+                elif not self._greetings.has_greeted(coordinator):
+                    silent[coordinator] = None
+                elif not isinstance(exchange, Closing):
                     exchange.send(coordinator, turn, again=exchange in again)
                     self._note_first(exchange, coordinator, now_ms)
-                elif self._greetings.is_too_old(coordinator):
-                    exchange.skip(coordinator)
-                else:
-                    silent[coordinator] = None
         return list(silent)
 
     def _note_first(self, exchange: Exchange, coordinator: bytes, now_ms: int) -> None:

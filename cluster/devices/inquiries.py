@@ -98,12 +98,14 @@ class InquiringDevice(Device):
     def _reconnected(self) -> None:
         self._backoff.reset()
         self._exchanges.reset()
+        if self.search is not None:
+            self.search.reset()
         if self.host_news is not None:
             self.host_news.polling.reset()
             self.host_news.reconnections += 1
 
     def _repeat_inquiries(self, turn: Turn) -> None:
-        if self.search is not None:  # its pause cannot grow, since the nodes' lists are fresh for only 5 s
+        if self.search is not None:
             self.search.ask(turn)
         if self._backoff.is_due(turn.now.monotonic_ms):
             self._backoff.sent(turn.now.monotonic_ms, len(self._call.request) if self._call else 0)

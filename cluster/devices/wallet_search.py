@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import wallet_in, with_history
@@ -48,6 +49,7 @@ class WalletSearch:
     _listed: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
     _shown: dict[bytes, dict[bytes, Shown | None]] = field(default_factory=dict)
     _used: dict[bytes, dict[bytes, HeldWalletId]] = field(default_factory=dict)
+    _backoffs: dict[bytes, Backoff] = field(default_factory=dict)
 
     @property
     def answered(self) -> bool:
@@ -68,15 +70,25 @@ class WalletSearch:
         return frozenset().union(*self._listed.values())
 
     def ask(self, turn: Turn) -> None:
-        """Request the wallet list, and any wallets still missing, from each coordinator that supports the query."""
+        """Request the wallet list, and any wallets still missing, from each coordinator whose pause is over."""
+        now_ms = turn.now.monotonic_ms
         for coordinator in self.coordinators:
-            if coordinator not in self.behind:
+            backoff = self._backoffs.setdefault(coordinator, Backoff(longest_ms=ATTENDED_PAUSE_MS))
+            if coordinator not in self.behind and backoff.is_due(now_ms):
+                backoff.sent(now_ms)
                 turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("wallets"), request_id=self.question)
                 self._fetch(self._missing(coordinator)[:MAX_FETCHED], coordinator, turn)
+
+    def reset(self) -> None:
+        """End the pauses after a reconnection."""
+        for backoff in self._backoffs.values():
+            backoff.reset()
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a coordinator's reply. Raise BadMessage if it fails verification."""
         coordinator = message.header.sender
+        if coordinator in self._backoffs:  # it now fetches the nodes' lists, and passes them on for only 5 s
+            self._backoffs[coordinator].reset()
         match message.body:
             case OpenList(wallets=wallets) if coordinator not in self._listed:
                 self._listed[coordinator] = wallets

@@ -1,0 +1,115 @@
+"""Closings and inventories keep their pace within a window, and other repeats slow down. Time is simulated."""
+
+from itertools import pairwise
+
+from worlds.backlog import BacklogWorld
+from worlds.members import MemberWorld
+from worlds.suppliers import COMPANY, PEOPLE, Proposing, address
+
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.drills import copy_digest
+
+
+class World(Proposing, BacklogWorld, MemberWorld):
+    def lose(self, *kinds):
+        self.loses = lambda envelope: envelope.kind in kinds
+        self.log.clear()
+
+    def close(self, request_id):
+        closing, step = self.client.send_closes(self.wallet.wallet_id, [request_id], self.now, self.entropy())
+        self.perform("client", step)
+        return closing
+
+    def pauses_s(self, request_id):
+        """Return the pauses between the client's messages with this request id."""
+        times = [
+            at_ms
+            for at_ms, sent in self.log
+            if sent.sender == "client" and header_of(sent.letter).request_id == request_id
+        ]
+        return [round((later - earlier) / 1000) for earlier, later in pairwise(times)]
+
+
+def test_all_closings_share_one_window_and_ignored_ones_hold_up_no_new_one():
+    world = World()
+    ignored = [world.entropy() for _ in range(100)]
+    world.loses = lambda sent: header_of(sent.letter).request_id in ignored
+    closings = [world.close(request_id) for request_id in ignored]
+    assert world.run(lambda: world.times(Kind.CLOSE_REQUEST))
+    assert len(world.times(Kind.CLOSE_REQUEST)) == 32
+    newest = world.close(world.entropy())
+    assert world.run(lambda: newest.is_acknowledged, ms=2_100)
+    world.lose()
+    assert world.run(lambda: all(closing.is_acknowledged for closing in closings), ms=4_100)
+
+
+def test_a_closing_keeps_its_pace():
+    world = World()
+    world.lose(Kind.CLOSE_REQUEST)
+    world.close(request_id := world.entropy())
+    world.run(ms=21_000)
+    assert world.pauses_s(request_id)[:10] == [2] * 10
+
+
+def test_a_burst_of_changes_sends_a_silent_peer_one_window_of_inventories():
+    world = World()
+    world.lose(Kind.MEMBERS)
+    world.propose_members("node0", world.edits(removed=["desk"]))
+    for _ in range(20):
+        world.board("node0").version += 1
+        world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
+    assert len(world.times(Kind.MEMBERS, by="node0")) == 8
+    world.lose()
+    assert world.run(lambda: world.board("node1").open, ms=4_000)
+
+
+def test_a_burst_of_payees_sends_a_silent_peer_one_window_of_inventories():
+    world = World(COMPANY, people=PEOPLE)
+    ann = world.fetch("ann")
+    world.lose(Kind.PAYEES)
+    for number in range(1, 7):
+        world.perform(
+            "ann", ann.propose_payee([address(number)], f"p{number}", NO_WALLET, world.now, world.entropy())
+        )
+        world.perform("ann", ann.answer_payee(ann.payees.proposed.id, False, world.now, world.entropy()))
+    assert len(world.times(Kind.PAYEES, by="ann")) == 8
+    world.lose()
+    assert world.run(lambda: ann.payees.is_loaded(ann.coordinator), ms=4_000)
+
+
+def test_an_unanswered_search_for_wallets_slows_down_until_a_reconnection():
+    world = World()
+    world.loses = lambda sent: sent.kind is Kind.STATUS_QUERY and any(header_of(sent.letter).request_id)
+    search, step = world.client.look_for_wallets(world.now, world.entropy())
+    world.perform("client", step)
+    world.run(ms=23_000)
+    assert world.pauses_s(search.question) == [2, 4, 8, 8]
+    world.lose()
+    world.restart("coord")
+    assert world.run(lambda: search.is_whole, ms=4_000)
+
+
+def test_an_answered_search_asks_again_while_the_nodes_lists_are_fresh():
+    world = World()
+    world.lose(Kind.HELD_LIST)
+    world.run(ms=6_000)
+    search, step = world.client.look_for_wallets(world.now, world.entropy())
+    world.perform("client", step)
+    world.run(ms=15_000)
+    assert search.used(world.wallet.charter) is None
+    world.lose()
+    assert world.run(lambda: search.used(world.wallet.charter), ms=5_000)
+
+
+def test_an_unanswered_drill_slows_down_until_a_reconnection():
+    world = World()
+    world.lose(Kind.DRILL_REQUEST)
+    drill_id, step = world.client.drill(world.wallet, copy_digest(world.wallet), world.now, world.entropy())
+    world.perform("client", step)
+    world.run(ms=23_000)
+    assert world.pauses_s(drill_id) == [2, 4, 8, 8]
+    world.lose()
+    world.restart("coord")
+    assert world.run(lambda: world.client.drills[drill_id].whole, ms=4_500)
