@@ -95,35 +95,26 @@ FAIL_OFTEN = """import("/chores.mjs").then(async ({ Chores }) => {
   return runs;
 })"""
 
-DRAW_500 = """(async () => {
-  const { requestsCard } = await import("/desk/requests.mjs"), { waiting } = await import("/views/waiting.mjs");
-  const all = Array.from({ length: 500 }, (_, id) => ({
-    kind: "request", id: String(id), wallet: "daily", client: "shop", sent_sats: 1, warnings: [], lines: [],
-  }));
-  const app = { wallet: "daily", state: {}, again() {}, ask: async (request) => ({ [request.do]: all }) };
-  const draw = async () =>
-    requestsCard(app, { payments: [] }, await waiting(app, "open"), await waiting(app, "pending"));
-  const first = await draw();
-  first.lastChild.click();
-  return [first.querySelectorAll("li").length, first.lastChild.textContent,
-    (await draw()).querySelectorAll("li").length];
-})()"""
-
 # The oldest request only waits for a delay, and the first device does not list it. Twenty newer ones ask the owner.
-PHONE_HOME = """Promise.all([import("/views/home.mjs"), import("/dom.mjs")]).then(([{ home }, { el }]) => {
+PHONE_HOME = """Promise.all(
+  [import("/views/home.mjs"), import("/views/history.mjs"), import("/dom.mjs")],
+).then(([{ home }, { history }, { el }]) => {
+  Object.assign(window, { asking: 20, at: { name: "home" } });
   window.requests = Array.from({ length: 21 }, (_, id) => ({
     kind: "request", id: String(id), state: "open", wallet: "daily", client: "shop", sent_sats: 1,
     warnings: [], lines: [], expires_at_ms: Date.now() + 60_000,
   }));
   window.resets = 0;
   const reply = async () => ({
-    open: requests, pending: requests.slice(-20), wallets: [{ name: "daily", stage: "complete" }],
+    open: requests, pending: requests.slice(21 - asking), wallets: [{ name: "daily", stage: "complete" }],
     resharings: [], alarms: [], changes: [], members: [], payees: [],
   });
   const phone = { act: async () => ({ alarms: [], wallets: [] }), addEventListener() {} };
   const chores = { every() {}, reset() { resets++; } };
   const app = { state: { desk: true }, again() {}, has() {}, ask: reply, phone, chores };
-  window.draw = async () => (window.drawn = el("div", {}, (await home(app)).body)).textContent;
+  app.go = (name, args) => { window.at = { name, args }; };
+  const view = () => ({ home, history })[at.name](app, at.args);
+  window.draw = async () => (window.drawn = el("div", {}, (await view()).body)).textContent;
   return draw();
 })"""
 
@@ -170,14 +161,14 @@ def test_a_failing_task_is_repeated_ever_later_until_a_reconnection(page):
     assert page.run(FAIL_OFTEN) == [0, 3, 8, 17, 34, 55, 60, 63]
 
 
-def test_of_500_requests_the_overview_draws_20_and_offers_more(page):
-    assert page.run(DRAW_500) == [20, "Show more: 480 older requests wait", 40]
-
-
-def test_newer_requests_do_not_hide_a_delayed_one_on_the_phone(page):
-    assert "1 older request waits" in page.run(PHONE_HOME)
-    page.run("drawn.querySelector('.banners > .quiet').click(), draw()")
-    assert page.run("drawn.querySelectorAll('.activity li').length") == 1
+@pytest.mark.parametrize(("asking", "on_home", "delayed"), [(20, 0, 1), (0, 4, 21)])
+def test_the_phone_counts_the_delayed_requests_and_leads_to_each(page, asking, on_home, delayed):
+    page.run(PHONE_HOME)
+    assert f"{delayed - on_home} more request" in page.run(f"window.asking = {asking}, draw()")
+    page.run("drawn.querySelector('.banner.wait').click(), draw()")
+    page.run("drawn.querySelector('.quiet').click(), draw()")
+    opened = page.run("[...drawn.querySelectorAll('.item')].map((item) => (item.click(), at.args.request))")
+    assert sorted(map(int, opened)) == list(range(delayed))
 
 
 def test_the_phone_fetches_its_balance_when_an_older_request_ends(page):

@@ -10,6 +10,7 @@ import pytest
 from handset.browser import Browser, missing
 from handset.channels import CHANNELS, channels
 from msgspec import to_builtins
+from worlds.waiting import eventually
 
 from assent.ui.entries import Entry
 from assent.ui.server import DashboardServer, page_files
@@ -77,7 +78,7 @@ def act(body):
 
 
 @contextmanager
-def served():
+def served(act=act):
     with DashboardServer(0, page_files(), act) as server, closing(Browser(is_light=True)) as browser:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         try:
@@ -101,6 +102,42 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
             page.picture(Path(folder) / "desk-stale-overview.png")
         page.press("History")
         page.reads("Refused")
+
+
+def test_500_requests_leave_the_balance_and_the_freeze_in_sight_and_all_can_be_reached():
+    shared = {"kind": "request", "client": "shop", "sent_sats": 9_000, "warnings": [], "lines": []}
+    requests = [
+        shared
+        | {"id": str(number), "wallet": ("savings", "daily")[number % 2], "expires_at_ms": NOW_S * 1000}
+        for number in range(500)
+    ]
+    lists = {"open": requests, "pending": requests[:300]}
+
+    def under_a_backlog(body):
+        request = body.get("request", {})
+        if (verb := request.get("do")) in lists:
+            left_out = [older["id"] for older in lists[verb][: -request["most"]]]
+            return {"reply": {verb: lists[verb][len(left_out) :], "left_out": left_out}}
+        if verb == "members":
+            return {"reply": {"changes": []}}
+        return {"reply": HELD | {"payments": []}} if body["act"] == "holdings" else act(body)
+
+    with served(under_a_backlog) as (server, browser):
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("Updated")
+        for selector in (".total", ".banner.frozen", "nav [data-to=safety]"):
+            assert page.run(f"document.querySelector({selector!r}).getBoundingClientRect().bottom") < 500
+        assert "300 need your answer" in page.text
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / "desk-backlog.png")
+        page.press("500 requests are open")
+        page.reads("From the wallet daily")
+        if folder:
+            page.picture(Path(folder) / "desk-requests.png")
+        for older in (460, 420, 340, 180):
+            page.reads(f"{older} older requests wait")
+            page.press("Show more")
+        eventually(lambda: page.run("document.querySelectorAll('.requests li').length") == 500)
 
 
 def test_a_move_between_coins_and_a_channel_has_no_sign_and_its_cost_has_one(monkeypatch):

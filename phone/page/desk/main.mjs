@@ -16,12 +16,13 @@ import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
 import { payees } from "./payees.mjs";
+import { requests } from "./requests.mjs";
 
 const LOOK_EVERY_MS = 3_000;
 
 // The views that fill the width, and those that put their first card beside the rest. Any other is one narrow column.
 const LAYOUTS = {
-  wide: ["home", "history", "members", "channels", "payees", "coins"],
+  wide: ["home", "history", "members", "channels", "payees", "coins", "requests"],
   split: ["send", "review", "approval", "payment", "batch", "batch-review"],
 };
 
@@ -138,7 +139,7 @@ const app = new DeskApp({
   phone: new Link(),
   views: {
     ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS,
-    batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees,
+    batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees, requests,
     "new-payee": newPayee, "check-payee": checkPayee, "payee-proposed": payeeProposed,
   },
 });

@@ -10,14 +10,14 @@ import { waitingBanner } from "../views/home.mjs";
 import { changeBanner } from "../views/members.mjs";
 import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
-import { waiting } from "../views/waiting.mjs";
+import { STEP } from "../views/waiting.mjs";
 import { ago, firstDevice, moment, names, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
 import { entryTable, totalsOf } from "./entries.mjs";
 import { fetchNames, whoSends } from "./payees.mjs";
-import { requestsCard } from "./requests.mjs";
+import { backlogBanner, openRequests, orElse, requestsCard } from "./requests.mjs";
 
 const SPANS = [30, 90, 365, 0], LAST_PAYMENTS = 5;
 
@@ -106,16 +106,10 @@ function lastCard(app, wallet, { entries }) {
 
 const monthCard = ({ month }) => month?.count > 0 && card(el("h2", {}, t("desk.month")), facts(totalsOf(month)));
 
-// A node that is not running answers nothing, and the overview then shows what is known without it.
-const orElse = (asked, fallback) => asked.catch((error) => {
-  if (error.code !== "not-running") throw error;
-  return fallback;
-});
-
 export async function overview(app) {
   const { wallet } = app, { may } = app.state;
-  const [status, asking, opened, members, { alarms }] = await Promise.all([
-    orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(waiting(app, "pending"), { pending: [] }), orElse(waiting(app, "open"), {}),
+  const [status, [opened, asking], members, { alarms }] = await Promise.all([
+    orElse(app.ask({ do: "status" }), { wallets: [] }), openRequests(app, STEP),
     orElse(app.ask({ do: "members" }), { changes: [] }), orElse(app.phone.act("alarms"), { alarms: [] }),
   ]);
   const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
@@ -123,6 +117,7 @@ export async function overview(app) {
   const changes = await openProposals(app, status, pending);
   const lightning = wallet ? await channelWallets(app, 30_000) : [];
   if (wallet && may.send && isKnown(held)) fetchNames(app, 300_000);
+  const backlog = wallet && backlogBanner(app, held, opened, asking);
   const to = (view) => () => app.go(view, { wallet });
   return {
     title: wallet || t("desk.nav.home"),
@@ -130,14 +125,15 @@ export async function overview(app) {
       el("div", { class: "banners" },
         alarms.map((one) => alarmBanner(app, one)),
         faults(app, held),
-        [...pending, ...changes].filter((one) => one.kind !== "request" || one.wallet !== wallet).map((one) => waitingBanner(app, one)),
+        frozen(app, status),
+        backlog,
+        [...pending, ...changes].filter((one) => one.kind !== "request" || (!backlog && one.wallet !== wallet)).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),
         members.changes.map((one) => changeBanner(app, one)),
-        frozen(app, status),
         deviceTroubles(app, { ...status, trouble: "" }),
         channelBanners(app, lightning),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
-      wallet && (await requestsCard(app, held, opened, asking)),
+      wallet && !backlog && (await requestsCard(app, held, opened, asking)),
       wallet && el("div", { class: "columns" },
         el("div", {}, balanceCard(app, held, known, await price(app)), lastCard(app, wallet, known)),
         el("div", {}, members.members && devicesCard(app, members, shown), channelsCard(app, lightning), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),

@@ -1,13 +1,17 @@
 // The payments that wait for approvals, with who has given theirs.
 import { hideable } from "../amounts.mjs";
-import { button, card, el } from "../dom.mjs";
+import { banner, button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { holdings } from "../views/balance.mjs";
 import { precedents } from "../views/spend.mjs";
 import { stillLines } from "../views/still.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
-import { moreButton } from "../views/waiting.mjs";
+import { moreButton, waiting } from "../views/waiting.mjs";
 import { asker, grouped, moment, quoted, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
+
+// More rows would push the balance off the screen.
+const MOST_IN_OVERVIEW = 3;
 
 // The devices give no approval before the treasurers have, so without `still` they are named only then.
 function progress(answers, isAsked) {
@@ -35,12 +39,13 @@ function payee(paid, unlisted) {
 }
 
 // Only `by` has signed the request. `origin`, the names and `note` are its own words.
-function item({ sats, by, origin, paid, note, answers, isAsked, untilMs, flags = [], act }) {
+function item({ otherWallet, sats, by, origin, paid, note, answers, isAsked, untilMs, flags = [], act }) {
   const from = t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) });
   return el("li", { class: isAsked && "asks" },
     el("span", { class: "lines" },
       el("span", { class: "payee" }, payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
       el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))]),
+      otherWallet && el("small", {}, t("desk.request.wallet", { wallet: otherWallet })),
       flags.length > 0 && el("b", { class: "flags" }, flags.join(" · "))),
     el("span", { class: "lines progress" },
       progress(answers, isAsked).map((line) => el("small", {}, line)),
@@ -49,11 +54,11 @@ function item({ sats, by, origin, paid, note, answers, isAsked, untilMs, flags =
     act);
 }
 
-async function ofRequest(app, one, isAsked) {
+async function ofRequest(app, one, isAsked, members) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
-    sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one), isAsked, untilMs: one.expires_at_ms,
-    flags: precedents(one), paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
+    sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one, members), isAsked, untilMs: one.expires_at_ms,
+    otherWallet: wallet !== app.wallet && wallet, flags: precedents(one), paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }
@@ -64,15 +69,58 @@ const ofPayment = (app, one) => item({
   act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
 });
 
-// `open` has this device's own view of the requests, unless it is stopped. The first device adds the others.
-export async function requestsCard(app, held, { open, leftOut = [] }, asking) {
-  if (app.state.role === "viewer" && !app.state.may.send) return false;
-  const isPending = ({ id }) => Boolean(asking.has?.(id)), older = asking.pending.filter(({ id }) => leftOut.includes(id));
-  const requests = [...older, ...open ?? []].filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
-  const isUnknown = (one) => ["queued", "awaiting_approval"].includes(one.status) && !leftOut.includes(one.request_id) && !requests.some(({ id }) => id === one.request_id);
-  const items = [...await Promise.all(requests.map((one) => ofRequest(app, one, isPending(one)))), ...held.payments.filter(isUnknown).map((one) => ofPayment(app, one))];
-  return Boolean(open || items.length) && card(
-    el("h2", {}, t("desk.requests")),
-    items.length ? el("ul", { class: "requests" }, items) : !leftOut.length && el("p", { class: "soft" }, t("desk.requests.none")),
-    moreButton(app, leftOut.length - older.length));
+// A node that is not running answers nothing, and the page then shows what is known without it.
+export const orElse = (asked, fallback) => asked.catch((error) => {
+  if (error.code !== "not-running") throw error;
+  return fallback;
+});
+
+export const openRequests = (app, limit) => Promise.all([
+  orElse(waiting(app, "open", limit), { leftOut: [] }), orElse(waiting(app, "pending", limit), { pending: [], leftOut: [] }),
+]);
+
+const onlyWatches = ({ state }) => state.role === "viewer" && !state.may.send;
+
+// `opened` has this device's own view of all wallets' requests, unless it is stopped. The first device adds its newest payments.
+function backlogOf(held, opened, asking) {
+  const { open = [], leftOut } = opened, asked = asking.pending.filter((one) => one.kind === "request");
+  const older = asked.filter(({ id }) => !open.some((one) => one.id === id));
+  const described = [...older, ...open], undescribed = leftOut.filter((id) => !older.some((one) => one.id === id)).length;
+  const payments = held.payments.filter((one) => ["queued", "awaiting_approval"].includes(one.status) && !opened.has?.(one.request_id));
+  return { described, undescribed, payments, count: described.length + undescribed + payments.length, askedCount: asked.length + asking.leftOut.length };
 }
+
+const counted = (key, count) => t(key, { count, number: grouped(count) });
+
+const headline = ({ count, payments }) => counted(payments.length ? "desk.requests.at-least" : "desk.requests.count", count);
+
+async function list(app, described, payments, asking) {
+  const isPending = ({ id }) => Boolean(asking.has?.(id)), { members } = described.length ? await app.ask({ do: "members" }) : {};
+  const sorted = [...described].sort((one, other) => isPending(other) - isPending(one));
+  const items = [...await Promise.all(sorted.map((one) => ofRequest(app, one, isPending(one), members))), ...payments.map((one) => ofPayment(app, one))];
+  return items.length ? el("ul", { class: "requests" }, items) : el("p", { class: "soft" }, t("desk.requests.none"));
+}
+
+// Return the banner that replaces the overview's list if that would be too long, or else false.
+export function backlogBanner(app, held, opened, asking) {
+  const backlog = backlogOf(held, opened, asking), { count, askedCount } = backlog;
+  const text = askedCount ? counted("desk.requests.asked", askedCount) : t("desk.requests.all");
+  return !onlyWatches(app) && count > MOST_IN_OVERVIEW && banner(askedCount ? "asks" : "wait", headline(backlog), text, () => app.go("requests"));
+}
+
+export async function requestsCard(app, held, opened, asking) {
+  const { described, payments } = backlogOf(held, opened, asking);
+  return !onlyWatches(app) && Boolean(opened.open || payments.length) && card(
+    el("h2", {}, t("desk.requests")), await list(app, described.filter((one) => one.wallet === app.wallet), payments, asking));
+}
+
+export async function requests(app) {
+  const [held, [opened, asking]] = await Promise.all([holdings(app, app.wallet, 15_000), openRequests(app)]);
+  const backlog = backlogOf(held, opened, asking);
+  return {
+    title: t("desk.requests"),
+    back: app.home,
+    body: [card(el("h2", {}, headline(backlog)), await list(app, backlog.described, backlog.payments, asking), moreButton(app, backlog.undescribed))],
+  };
+}
+requests.live = true;

@@ -5,7 +5,7 @@ import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
-import { waiting } from "./waiting.mjs";
+import { moreButton, waiting } from "./waiting.mjs";
 
 const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
@@ -55,14 +55,22 @@ function item(app, wallet, { stage, sats, title, atMs, args, isOverruled }) {
 
 export const activityList = (app, wallet, items) => el("ol", { class: "activity card" }, items.map((one) => item(app, wallet, one)));
 
+// Return the ids of the requests that only "Show more" leads to: no banner asks for them, and the first device does not list them.
+export const undescribed = (opened, asked, held) => opened.leftOut.filter((id) => !asked.has(id) && !held.payments.some((one) => one.request_id === id));
+
+// Return a wallet's requests that have no banner. The owner can also refuse those.
+export const unasked = (opened, asked, wallet) => opened.open.filter((one) => one.wallet === wallet && !asked.has(one.id));
+
 export async function history(app, { wallet }) {
-  const held = await holdings(app, wallet, 5_000), items = await activity(app, held);
+  const [held, opened, asked] = await Promise.all([holdings(app, wallet, 5_000), waiting(app, "open"), waiting(app, "pending", 1)]);
+  const items = await activity(app, held, unasked(opened, asked, wallet));
   return {
     title: t("history.title"),
     back: app.home,
     polls: held.isMoving,
     body: [
       held.fault && notice("warn", t("history.old"), " ", held.fault),
+      moreButton(app, undescribed(opened, asked, held).length),
       items.length > 0 ? activityList(app, wallet, items) : el("p", { class: "soft" }, t(isKnown(held) ? "history.empty" : "balance.asking", { first: firstDevice() })),
       held.left_out > 0 && el("p", { class: "foot" }, t("history.left-out", { count: held.left_out, first: firstDevice() })),
     ],

@@ -3,13 +3,13 @@ import { hideable, price } from "../amounts.mjs";
 import { banner, button, el, icon, notice, row, rows } from "../dom.mjs";
 import { subscribe } from "../ringing.mjs";
 import { t } from "../text.mjs";
-import { asker, firstDevice, until } from "../words.mjs";
+import { asker, firstDevice, grouped, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { balance, holdings, isKnown } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
 import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
 import { deviceTroubles } from "./devices.mjs";
-import { activity, activityList } from "./history.mjs";
+import { activity, activityList, unasked, undescribed } from "./history.mjs";
 import { memberNews } from "./members.mjs";
 import { nodeAlarmNotices, rescueNotice } from "./node-alarms.mjs";
 import { openProposals, proposalBanner } from "./proposal.mjs";
@@ -58,11 +58,14 @@ function buttons(app, wallet) {
   return el("div", { class: "side-by-side" }, send && button([icon("out"), t("home.send")], to("send")), receive && button([icon("in"), t("home.receive")], to("receive"), "no"));
 }
 
-async function lastPayments(app, wallet, held, requests) {
-  const items = await activity(app, held, requests);
-  if (!items.length) return isKnown(held) && el("p", { class: "foot" }, t("history.empty"));
+async function lastPayments(app, wallet, held, opened, asked) {
+  const items = await activity(app, held, unasked(opened, asked, wallet));
+  const count = items.slice(LAST_PAYMENTS).filter((one) => one.args.request).length + undescribed(opened, asked, held).length;
+  const more = count > 0 && banner("wait", t("home.unshown", { count, number: grouped(count) }), t("home.unshown.lead"), () => app.go("history", { wallet }));
+  if (!items.length) return more || (isKnown(held) && el("p", { class: "foot" }, t("history.empty")));
   return [
     el("div", { class: "heading" }, el("h2", {}, t("home.last")), button(t("home.history"), () => app.go("history", { wallet }), "link")),
+    more,
     activityList(app, wallet, items.slice(0, LAST_PAYMENTS)),
   ];
 }
@@ -83,18 +86,17 @@ function noticeRequests(app, open, older) {
 }
 
 export async function home(app) {
-  const [status, { pending, leftOut, has: isAsked }, members, { open, leftOut: older }] = await Promise.all([
+  const [status, asked, members, opened] = await Promise.all([
     app.ask({ do: "status" }), waiting(app, "pending"), app.ask({ do: "members" }), waiting(app, "open"),
   ]);
-  noticeRequests(app, open, older);
+  const { pending, leftOut } = asked;
+  noticeRequests(app, opened.open, opened.leftOut);
   const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   // An alarm may rest on the history of a wallet that is not shown.
   for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
   const lightning = held ? await channelWallets(app, 30_000) : [];
   const changes = await openProposals(app, status, pending);
-  // The owner can also refuse a request that does not ask. Unless the first device lists it, no other view leads to it.
-  const unlisted = older.filter((id) => !isAsked(id) && !held.payments?.some((one) => one.request_id === id));
   return {
     title: wallet?.name ?? t("home.no-wallet"),
     polls: held?.isMoving,
@@ -106,7 +108,7 @@ export async function home(app) {
         alarms.map((one) => alarmBanner(app, one)),
         await nodeAlarmNotices(app),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
-        moreButton(app, leftOut.length + unlisted.length),
+        moreButton(app, leftOut.length),
         memberNews(app, members),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
@@ -116,7 +118,7 @@ export async function home(app) {
         paperBanner(app),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),
-      held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isAsked(one.id)))],
+      held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, opened, asked)],
       channelsCard(app, lightning),
       otherWallets(app, status.wallets, wallet),
     ],

@@ -11,12 +11,12 @@ const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "
 export const NO_ANSWERS = { approved: [], lapsed: [], refused: [], following: [], delayed: [], missing: [], unknown: [] };
 
 // Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
-export async function answersTo(app, { id, approvals }) {
+export async function answersTo(app, { id, approvals }, knownMembers) {
   if (!approvals) return undefined;
   const all = { ...structuredClone(approvals), unknown: [] };
   const { others } = approvals.unknown.length ? await app.ask({ do: "others", id }) : {};
   for (const name of approvals.unknown) all[Object.hasOwn(others, name) ? GROUPS[others[name]] : "unknown"].push(name);
-  const { members } = await app.ask({ do: "members" });
+  const members = knownMembers ?? (await app.ask({ do: "members" })).members;
   return { ...all, people: members.filter((one) => one.kind === "person").map((one) => one.name) };
 }
 

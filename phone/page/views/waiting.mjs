@@ -3,14 +3,14 @@ import { el } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
 
-const STEP = 20;
+export const STEP = 20;
 
 let most = STEP;
 
 // Return the reply to `pending` or `open`, with `has(id)`. A node of an earlier release describes all requests.
-export async function waiting(app, verb) {
-  const { [verb]: all, left_out: unsent = [] } = await app.ask({ do: verb, most });
-  const older = new Set(all.filter((one) => one.kind === "request").slice(0, -most).map((one) => one.id));
+export async function waiting(app, verb, limit = most) {
+  const { [verb]: all, left_out: unsent = [] } = await app.ask({ do: verb, most: limit });
+  const older = new Set(all.filter((one) => one.kind === "request").slice(0, -limit).map((one) => one.id));
   const ids = new Set([...unsent, ...all.map((one) => one.id)]);
   if (verb === "open" && ids.size <= STEP) most = STEP;
   return { [verb]: all.filter((one) => !older.has(one.id)), leftOut: [...unsent, ...older], has: (id) => ids.has(id) };

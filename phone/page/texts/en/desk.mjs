@@ -86,6 +86,11 @@ export default {
   "desk.all-history": "All history",
 
   "desk.requests": "Open requests",
+  "desk.requests.count": { one: "{number} request is open", other: "{number} requests are open" },
+  "desk.requests.at-least": { one: "At least {number} request is open", other: "At least {number} requests are open" },
+  "desk.requests.asked": { one: "{number} needs your answer. Show all.", other: "{number} need your answer. Show all." },
+  "desk.requests.all": "Show all.",
+  "desk.request.wallet": "From the wallet {wallet}",
   "desk.requests.none": "No payment waits for an approval.",
   "desk.request.by": "From {name}",
   "desk.request.through": "From {name}, for {origin}",

@@ -19,6 +19,8 @@ export default {
   "home.asks": "{name} asks to send {amount}",
   "home.asks.batch": "{amount} to {count} payees",
   "home.asks.more": { one: "Show more: {number} older request waits", other: "Show more: {number} older requests wait" },
+  "home.unshown": { one: "{number} more request is open", other: "{number} more requests are open" },
+  "home.unshown.lead": "Requests may be signed without your answer. Open one in the history to refuse it, or freeze the wallet in Settings.",
   "home.asks.own": "Your payment of {amount} needs you again",
   "home.asks.lead": "Approve or refuse it within {length}.",
   "home.frozen": "“{wallet}” is frozen",
