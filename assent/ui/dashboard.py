@@ -17,7 +17,7 @@ from assent.events import Event, Level, Progress
 from assent.phone.reports import HERE
 from assent.ui import acts
 from assent.ui.addresses import Addresses
-from assent.ui.history import History, export_books
+from assent.ui.history import History
 from assent.ui.holdings import Holdings
 from assent.ui.invoices import Invoices
 from assent.ui.node_seat import NodeSeat
@@ -213,7 +213,7 @@ class Dashboard:
                 return self._history.balances(name, self._stamp(name), from_s)
         assert isinstance(act, acts.Export)  # every other act is answered above
         holdings.overview(act.wallet, fresh=True)  # like `assent export`, sync first
-        text = export_books(self._service, act.wallet, act.period, with_unpaid=act.with_unpaid)
+        text = self._history.export(act.wallet, act.period, with_unpaid=act.with_unpaid)
         return {"text": text, "name": f"{act.wallet}-{time.strftime('%Y-%m-%d')}.csv"}
 
     def _stamp(self, name: str) -> object:

@@ -28,6 +28,7 @@ __all__ = [
     "moved_sats",
     "parse_entries",
     "search",
+    "time_of",
 ]
 
 Direction = Literal["", "in", "out", "unpaid"]
@@ -153,6 +154,11 @@ def malformed() -> PeerError:
     return PeerError("the first device sent a malformed history", code="malformed-reply")
 
 
+def time_of(cell: str) -> int:
+    """Return the Unix time in a cell, or 0 if it is empty. Raise ValueError if it is malformed."""
+    return int(datetime.fromisoformat(cell).timestamp()) if cell else 0
+
+
 def _sats(text: str, least: int = 0) -> int:
     if not least <= (sats := int(text)) <= MAX_SATS:
         raise ValueError("the amount is out of range")
@@ -165,7 +171,7 @@ def _entry(row: dict[str, str]) -> Entry:
 
     msat = None if row["kind"] in _TRANSFERS else row.get("channel_msat")
     return Entry(
-        at_s=int(datetime.fromisoformat(row["time"]).timestamp()) if row["time"] else 0,
+        at_s=time_of(row["time"]),
         txid=text("txid"),
         status=text("status"),
         kind=text("kind"),

@@ -10,8 +10,8 @@ import hashlib
 import io
 import threading
 import time
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from msgspec import to_builtins
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.books.export import Period
 from assent.ui.entries import MAX_BOOKS_BYTES, Direction, Entry, entries_of, malformed
+from assent.ui.kept_export import export_rows
 from assent.ui.kept_rows import KeptRows
 from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
@@ -34,13 +35,17 @@ from cluster.protocol.requests.wallet_payloads import (
     GetPayments,
     PaymentList,
 )
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["History", "export_books"]
+__all__ = ["History"]
 
 PAGE = 50
 
 _FETCH_S = 300.0
 """After this long no further part is asked for, since a first device could send one byte at a time."""
+
+_SLOW_S = 30.0
+"""A fetch that fails after this long was accepted. A first device that is off is noticed sooner."""
 
 _QUEUE_S = 5.0
 """How long a request waits for another's fetch. A browser opens only six connections, and Freeze needs one."""
@@ -74,19 +79,45 @@ class _Reader:
         self._rows = KeptRows()
         self._reasons: dict[str, str] = {}
         self._lacks_reasons = False
+        self._last_page: BooksPage | None = None
 
     def read(self, stamp: object) -> _Loaded:
         deadline_s = time.monotonic() + _FETCH_S
         timeline = None
         while timeline is None:
-            wish = BOOKS_CURSOR.put(GetBooks(None, None, with_unpaid=True), self._cursor, [TAIL_REVISION])
-            file, is_paged = _fetch(self._service, self._name, wish, deadline_s)
+            file, is_paged = self._fetch(GetBooks(None, None, with_unpaid=True), deadline_s)
             timeline = self._take_page(file) if is_paged else self._take_whole(file)
         if self._lacks_reasons:
             self._fetch_reasons()
         return _Loaded(
             timeline, self._reasons, stamp, time.monotonic() + (_KEEP_S if is_paged else _KEEP_WHOLE_S)
         )
+
+    def books(self, period: Period, *, with_unpaid: bool) -> BooksPage | bytes:
+        """Return all current groups as one page, or the export itself from a first device that has no pages."""
+        deadline_s = time.monotonic() + _FETCH_S
+        export = GetBooks(period.from_s, period.until_s, with_unpaid)  # a page is the same for any period
+        while True:
+            file, is_paged = self._fetch(export, deadline_s)
+            if not is_paged:
+                return file
+            if self._take_page(file) is not None and self._last_page is not None:
+                return replace(self._last_page, groups=self._rows.groups())
+
+    def _fetch(self, request: GetBooks, deadline_s: float) -> tuple[bytes, bool]:
+        started_s = time.monotonic()
+        try:
+            wish = BOOKS_CURSOR.put(request, self._cursor, [TAIL_REVISION])
+            return _fetch(self._service, self._name, wish, deadline_s)
+        except PeerError as error:
+            is_unanswered = error.code in ("service-busy", "first-device-unreachable")
+            if self._last_page is None and is_unanswered and time.monotonic() - started_s > _SLOW_S:
+                raise PeerError(
+                    "the first device did not send the history in time; if it runs version 0.14, upgrade Assent "
+                    "there, and otherwise try again",
+                    code="service-busy",
+                ) from None
+            raise
 
     def _take_page(self, file: bytes) -> Timeline | None:
         try:
@@ -99,6 +130,7 @@ class _Reader:
         self._note_failed(self._rows.take(page))
         timeline = None if page.has_more else self._rows.timeline()
         self._cursor = page.cursor
+        self._last_page = page
         return timeline
 
     def _take_whole(self, file: bytes) -> Timeline:
@@ -149,6 +181,16 @@ class History:
             "is_old": loaded.stamp != stamp,
         }
 
+    def export(self, name: str, period: Period, *, with_unpaid: bool) -> str:
+        """Return the text of `assent export`, written anew so that a hostile first device gets no formula into it."""
+        with self._reader(name) as reader:
+            books = reader.books(period, with_unpaid=with_unpaid)
+        if isinstance(books, bytes):
+            text = books.decode(errors="replace").lstrip("\ufeff")
+            return _inert_csv(csv.reader(io.StringIO(text, newline="")))
+        has_channels = is_channel_wallet(self.service.wallet(name).charter)
+        return _inert_csv(export_rows(books, period, with_unpaid=with_unpaid, has_channels=has_channels))
+
     def _load(self, name: str, stamp: object) -> _Loaded:
         """Return the entries, brought up to date if `stamp`, which changes with the wallet, has changed."""
         try:
@@ -159,25 +201,26 @@ class History:
         return self._loaded[name]
 
     def _renew(self, name: str, stamp: object) -> None:
+        with self._reader(name) as reader:
+            known = self._loaded.get(name)
+            if known is None or known.stamp != stamp or time.monotonic() > known.until_s:
+                self._loaded[name] = reader.read(stamp)
+
+    @contextmanager
+    def _reader(self, name: str) -> Iterator[_Reader]:
         if not self._loading.acquire(timeout=_QUEUE_S):
             raise PeerError("the history is still being fetched; try again", code="service-busy")
         try:
-            known = self._loaded.get(name)
-            if known is None or known.stamp != stamp or time.monotonic() > known.until_s:
-                self._loaded[name] = self._readers.setdefault(name, _Reader(self.service, name)).read(stamp)
+            yield self._readers.setdefault(name, _Reader(self.service, name))
         finally:
             self._loading.release()
 
 
-def export_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:
-    """Return the text of `assent export`, written anew so that a hostile first device gets no formula into it."""
-    wish = GetBooks(period.from_s, period.until_s, with_unpaid)
-    books = _fetch(service, name, wish, time.monotonic() + _FETCH_S)[0].decode(errors="replace")
+def _inert_csv(rows: Iterable[list[str]]) -> str:
     try:
-        rows = csv.reader(io.StringIO(books.lstrip("\ufeff"), newline=""))
         lines = (csv_line(cell if is_inert(cell) else escape(cell) for cell in row) for row in rows)
         return "\ufeff" + "".join(lines)
-    except csv.Error:
+    except (csv.Error, KeyError, ValueError):
         raise malformed() from None
 
 

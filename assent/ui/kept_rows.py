@@ -30,12 +30,12 @@ class _Row(NamedTuple):
 
 
 class _Group(NamedTuple):
-    digest: int
+    sent: RowGroup | None
     size: int
     rows: list[_Row]
 
 
-_EMPTY = _Group(0, 0, [])
+_EMPTY = _Group(None, 0, [])
 
 
 class KeptRows:
@@ -53,6 +53,10 @@ class KeptRows:
     def take(self, page: BooksPage) -> list[Entry]:
         """Store a page, and return the entries of its changed groups. Raise PeerError if it is malformed."""
         return [row.entry for group in page.groups for row in self._take(page.header, group)]
+
+    def groups(self) -> tuple[RowGroup, ...]:
+        """Return the groups that have rows, as they were sent."""
+        return tuple(group.sent for group in self._groups.values() if group.sent is not None)
 
     def timeline(self) -> Timeline:
         """Return all entries with their balances. Raise PeerError if their sums are impossible."""
@@ -76,8 +80,8 @@ class KeptRows:
     def _take(self, header: str, sent: RowGroup) -> list[_Row]:
         key = sent.section, sent.number
         old = self._groups.get(key, _EMPTY)
-        digest = hash((sent.lines, sent.at_ms)) if sent.lines else _EMPTY.digest
-        if digest == old.digest:
+        kept = RowGroup(*key, sent.lines, sent.at_ms, sent.height) if sent.lines else None  # without a tail
+        if kept == old.sent:
             return []
         size = max(len(sent.lines), _LEAST_ROW_BYTES * (1 + sent.lines.count("\r")))
         self._size += size - old.size
@@ -88,7 +92,7 @@ class KeptRows:
             for line, entry in enumerate(parse_entries(header + sent.lines))
         ]
         self._replaced.setdefault(key, old)
-        self._groups[key] = _Group(digest, size, rows)
+        self._groups[key] = _Group(kept, size, rows)
         return rows
 
     def _reorder_chain(self, start: int, new: Iterable[_Row]) -> None:

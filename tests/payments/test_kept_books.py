@@ -12,7 +12,7 @@ from payments.test_random_histories import HISTORIES, Owners, Programs, search
 from worlds.kept_books import KeptBooks
 
 from assent._client import holdings
-from assent._client.books.export import csv_lines
+from assent._client.books.export import Period, csv_lines
 from assent._client.books.pages import BooksPages
 from assent._client.payment_state.importing import forget_other_chains
 from assent.ui.entries import entries_of
@@ -98,6 +98,28 @@ def test_after_a_deposit_or_a_label_only_its_block_is_sent(history, wallet):
     wallet.labels.put("tx", holdings.history(wallet).entries[0].txid, "the oldest")
     dashboard.check(wallet)
     assert b"".join(dashboard.sent).count(b",confirmed,") == 1
+
+
+def test_an_export_fetches_only_the_changes_and_counts_the_new_blocks(history, wallet):
+    dashboard = KeptBooks()
+    dashboard.check(wallet)
+    history.receive(paid=True)
+    history.balance()
+    dashboard.sent = []
+    assert dashboard.history.export("", Period(), with_unpaid=False) == "".join(csv_lines(wallet))
+    assert b"".join(dashboard.sent).count(b",confirmed,") == 1
+
+
+def test_an_export_has_the_rows_of_pruned_blocks(wallet):
+    [(txid,)] = wallet.book.rows("SELECT txid FROM payment_attempt ORDER BY number LIMIT 1")
+    wallet.book.rows("DELETE FROM spend WHERE by = ?", txid)
+    wallet.book.rows("DELETE FROM tx WHERE txid = ?", txid)
+    wallet.book.rows("UPDATE coin SET unlisted = 1")
+    dashboard = KeptBooks()
+    dashboard.check(wallet)
+    entries = entries_of(dashboard.history.export("", Period(), with_unpaid=False))
+    assert txid[::-1].hex() in {entry.txid for entry in entries}
+    assert any(entry.kind == "pruned" and not entry.at_s for entry in entries)
 
 
 def test_a_first_reading_continues_where_the_first_device_did_not_answer(wallet):

@@ -15,7 +15,7 @@ from worlds.waiting import PATIENCE_S
 from assent._client.books.cells import csv_line, escape
 from assent._client.books.export import COLUMNS, Period
 from assent.ui.entries import entries_of
-from assent.ui.history import PAGE, History, export_books
+from assent.ui.history import PAGE, History
 from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
@@ -126,7 +126,7 @@ def test_malformed_books_get_an_error_code(text):
 
 def test_parts_of_different_files_are_not_exported():
     with pytest.raises(PeerError):
-        export_books(FirstDevice(books({"sats": 1}), digest=bytes(32)), "", Period(), with_unpaid=False)
+        History(FirstDevice(books({"sats": 1}), digest=bytes(32))).export("", Period(), with_unpaid=False)
 
 
 def test_entries_that_could_not_be_renewed_are_called_old():
@@ -141,7 +141,7 @@ def test_entries_that_could_not_be_renewed_are_called_old():
     "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", '"a\n+1"', " \uff1d1+1", '""=1+1', "\x01=1+1"]
 )
 def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
-    text = export_books(FirstDevice(f"\ufeff{cell},{cell}\r\n"), "", Period(), with_unpaid=False)
+    text = History(FirstDevice(f"\ufeff{cell},{cell}\r\n")).export("", Period(), with_unpaid=False)
     [[sent]], [row] = csv.reader(io.StringIO(cell)), csv.reader(io.StringIO(text[1:]))
     assert row == [escape(sent)] * 2 != [sent] * 2
 
@@ -149,7 +149,7 @@ def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
 @given(strategies.text(" \t\r\n;,\"'=-+@a1\x1b\uff1d\ufeff\u202e"))
 def test_an_honest_export_is_passed_on_unchanged(name):
     text = books({"sats": 900, "name": name}, {"sats": -100, "fee": 7, "note": name})
-    assert export_books(FirstDevice(text), "", Period(), with_unpaid=False) == text
+    assert History(FirstDevice(text)).export("", Period(), with_unpaid=False) == text
 
 
 @pytest.mark.parametrize(
@@ -183,7 +183,7 @@ def test_a_first_device_cannot_keep_a_fetch_going_for_ever(monkeypatch):
 
     monkeypatch.setattr("assent.ui.history.time", type("Clock", (), {"monotonic": lambda: now[0]}))
     with pytest.raises(PeerError):
-        export_books(Dripping(), "", Period(), with_unpaid=False)
+        History(Dripping()).export("", Period(), with_unpaid=False)
 
 
 def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
@@ -212,3 +212,21 @@ def test_a_failed_payment_has_its_reason_if_the_first_device_still_lists_it():
         call=lambda name, wish: first.call(name, wish) if isinstance(wish, GetBooks) else (b"", listed)
     )
     assert [entry["reason"] for entry in found(History(service))["entries"]] == ["", "", "expired", "refused"]
+
+
+@pytest.mark.parametrize("code", ["service-busy", "first-device-unreachable"])
+@pytest.mark.parametrize("after_s", [6, 60])
+def test_a_timeout_before_any_page_advises_an_upgrade(monkeypatch, code, after_s):
+    waits_s = []
+
+    def call(name, wish):
+        waits_s.append(after_s)
+        raise PeerError("no answer", code=code)
+
+    monkeypatch.setattr("assent.ui.history.time", SimpleNamespace(monotonic=lambda: sum(waits_s)))
+    history = History(SimpleNamespace(call=call))
+    for read in (lambda: found(history), lambda: history.export("", Period(), with_unpaid=False)):
+        with pytest.raises(PeerError) as raised:
+            read()
+        assert ("upgrade" in str(raised.value)) == (after_s == 60)
+        assert raised.value.code == ("service-busy" if after_s == 60 else code)

@@ -1,11 +1,13 @@
 """Rows that are replaced group by group give what one reading of all gives, with the same sums and chart."""
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from ui.test_history import DAY_S, START_S, FirstDevice, books, found
 
-from assent._client.books.export import Period
+from assent._client.books.export import CHANNEL_COLUMNS, COLUMNS, Period
 from assent.ui.entries import search
 from assent.ui.history import History
 from assent.ui.kept_rows import KeptRows
@@ -49,6 +51,23 @@ def test_updates_in_any_order_equal_one_reading(updates, day):
 class Paging(FirstDevice):
     def call(self, name, wish, owner=None):
         return b"", marked(super().call(name, wish)[1], BOOKS_PAGED, is_set=True)
+
+    def wallet(self, name):
+        return SimpleNamespace(charter=None)
+
+
+def test_hostile_pages_get_no_formula_into_the_export(monkeypatch):
+    monkeypatch.setattr("assent.ui.history.is_channel_wallet", lambda _: False)
+    lines = group(Section.BLOCK, 1, [{"sats": 1, "key": "KEY"}]).lines.replace("KEY", "=1+1")
+
+    def export(columns):
+        sent = BooksPage(b"", True, False, ",".join(columns) + "\r\n", (RowGroup(Section.BLOCK, 1, lines),))
+        return History(Paging(encode(sent))).export("", Period(), with_unpaid=False)
+
+    assert ",'=1+1," in export(COLUMNS + CHANNEL_COLUMNS)
+    with pytest.raises(PeerError) as raised:
+        export(COLUMNS)
+    assert raised.value.code == "malformed-reply"
 
 
 @pytest.mark.parametrize(

@@ -22,30 +22,47 @@ class KeptBooks:
     def __init__(self):
         self.history = History(self)
         self.parts = BooksParts()
-        self.wallet = None
+        self.synced = None
         self.sent = []
         self.before_part = lambda: None
+
+    def wallet(self, name):
+        return self.synced.known.wallet
 
     def call(self, name, wish, owner=None):
         if not isinstance(wish, GetBooks):
             return b"", PaymentList(())
         self.before_part()
-        part = self.parts.part(self.wallet, "anna", decode(encode(wish), GetBooks))
+        part = self.parts.part(self.synced, "anna", decode(encode(wish), GetBooks))
         self.sent.append(part.data)
         return b"", decode(encode(part), BooksPart)
 
     def check(self, wallet):
-        self.wallet = wallet
+        self.synced = wallet
         self.sent = []
         stamp = object()
         count = self.history.page("", stamp, "", "", Period(), 0)["count"]
         pages = (self.history.page("", stamp, "", "", Period(), skip) for skip in range(0, count, PAGE))
         kept = [_visible(entry) for page in pages for entry in page["entries"]]
-        exported = entries_of("".join(csv_lines(self.wallet, with_unpaid=True)))
+        exported = entries_of("".join(csv_lines(self.synced, with_unpaid=True)))
         whole = [_visible(entry) for entry in to_builtins(exported)]
         assert len(kept) == len(whole), (kept, whole)
         for ours, theirs in zip(kept, whole, strict=True):
             assert ours == theirs, (ours, theirs)
+        self._check_exports(exported[len(exported) // 2].at_s if exported else 0)
+
+    def _check_exports(self, middle_s):
+        sent = self.sent
+        for period, with_unpaid in (
+            (Period(), True),
+            (Period(middle_s), False),
+            (Period(None, middle_s), True),
+        ):
+            self.sent = []
+            ours = self.history.export("", period, with_unpaid=with_unpaid)
+            theirs = "".join(csv_lines(self.synced, period, with_unpaid=with_unpaid))
+            assert ours == theirs, (ours, theirs)
+        self.sent = sent
 
     def check_client(self, name):
         """Check a wallet of the client in the working directory."""

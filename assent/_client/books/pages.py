@@ -89,7 +89,13 @@ class BooksPages:
         groups += _chain_groups(wallet, maker, changes)
         header = csv_line(COLUMNS + CHANNEL_COLUMNS)
         return BooksPage(
-            msgpack.encode(changes.cursor), changes.is_first, changes.has_more, header, tuple(groups)
+            msgpack.encode(changes.cursor),
+            changes.is_first,
+            changes.has_more,
+            header,
+            tuple(groups),
+            height=max(0, wallet.book.height),
+            synced_s=wallet.ledger.synced_s or 0,
         )
 
 
@@ -125,5 +131,8 @@ def _channel_states(
 
 
 def _group(section: Section, number: int, rows: Iterable[Row], at_ms: int = 0) -> RowGroup:
-    lines = (csv_line(cells_of(replace(row, confirmations=None), 0, 0)) for row in rows)
-    return RowGroup(section, number, "".join(lines), at_ms)
+    rows = list(rows)
+    height = rows[0].height if rows else None
+    if height is not None:  # otherwise the lines would change with every block
+        rows = [replace(row, confirmations=None) for row in rows]
+    return RowGroup(section, number, "".join(csv_line(cells_of(row, 0, 0)) for row in rows), at_ms, height)

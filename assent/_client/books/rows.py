@@ -66,6 +66,7 @@ class Row(Struct, frozen=True, kw_only=True):
     note: str = ""
     origin: str = ""
     approvers: tuple[str, ...] = ()
+    height: int | None = None
     confirmations: int | None = None
     unpaid_sats: int | None = None
     channel_msat: int | None = None

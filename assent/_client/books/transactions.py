@@ -158,6 +158,7 @@ class RowMaker:
             status=RowStatus.UNCONFIRMED if tx.height is None else Status.CONFIRMED,
             note=self._labels.get("tx", txid),
             origin=Origin.CHAIN,
+            height=tx.height,
             confirmations=0 if tx.height is None else max(1, self._tip - tx.height + 1),
         )
 

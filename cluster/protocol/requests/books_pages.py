@@ -28,21 +28,24 @@ class Section(IntEnum):
 
 
 class RowGroup(Payload, frozen=True):
-    """Lines of CSV without balances and confirmations. They replace the group with the same `section` and `number`.
+    """Lines of CSV without balances. They replace the group with the same `section` and `number`.
 
-    `at_ms` orders the groups of a section within one second, before their numbers do.
+    `at_ms` orders the groups of a section within one second, before their numbers do. Lines in a block have its
+    `height` in place of their confirmations.
     """
 
     section: Section
     number: Number
     lines: str
     at_ms: Number = 0
+    height: Number | None = None
 
 
 class BooksPage(Payload, frozen=True):
     """Groups of rows with the CSV's `header`. With `is_first`, no earlier group counts.
 
-    The groups so far make up one state of the wallet only if `has_more` is False.
+    The groups so far make up one state of the wallet only if `has_more` is False. `height` and `synced_s` are those
+    of the wallet's last sync.
     """
 
     cursor: Annotated[bytes, Meta(max_length=128)]
@@ -50,3 +53,5 @@ class BooksPage(Payload, frozen=True):
     has_more: bool
     header: ShortText = ""
     groups: tuple[RowGroup, ...] = ()
+    height: Number = 0
+    synced_s: Number = 0
