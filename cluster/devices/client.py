@@ -166,6 +166,7 @@ class Client(InquiringDevice):
         message = SignedMessage(outgoing.letter, outgoing.signature)
         turn.store(CharterRecord(now.wall_ms, message, encoded), charter.wallet_id)
         self.keygen[subject] = KeygenView(charter, message)
+        self.keygen[subject].backoff.sent(now.monotonic_ms)
         return subject, self._said(turn)
 
     def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
@@ -299,12 +300,15 @@ class Client(InquiringDevice):
         for plan in self.keygen.values():
             if plan.wallet is None and plan.state not in ENDED:
                 plan.state = StatusState.UNSENT
+                plan.backoff = Backoff(longest_ms=ATTENDED_PAUSE_MS)
 
     def _reconnected(self) -> None:
         super()._reconnected()
         self._following.reset()
         for drill in self.drills.values():
             drill.backoff.reset()
+        for plan in self.keygen.values():
+            plan.backoff.reset()
 
     def _resend(self, turn: Turn) -> list[Outgoing]:
         return self._ask_about(self._following.take_queued(self.coordinator, turn.now), turn)
@@ -330,7 +334,9 @@ class Client(InquiringDevice):
         again = self._ask_about(polled, turn)
         for subject, plan in self.keygen.items():
             if _needs_resend(plan, wall_ms):
-                unheard.append(plan.request)
+                if plan.backoff.is_due(turn.now.monotonic_ms):
+                    plan.backoff.sent(turn.now.monotonic_ms)
+                    unheard.append(plan.request)
             elif plan.wallet is None and plan.state not in {StatusState.FAILED, StatusState.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
         for drill in self.drills.values():

@@ -208,6 +208,7 @@ class KeygenView:
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     wallet: Wallet | None = None
     acks: tuple[bytes, ...] = ()
+    backoff: Backoff = field(default_factory=lambda: Backoff(longest_ms=ATTENDED_PAUSE_MS))
 
     def receive(self, status: Status) -> None:
         """Apply the coordinator's status report, unless the wallet is already complete."""

@@ -67,7 +67,7 @@ class ClosingWindows:
     def send(self, closings: Sequence[Closing], coordinator: bytes, turn: Turn) -> None:
         """Send the messages that were never sent, the newest closing's first, and then those sent longest ago."""
         now_ms = turn.now.monotonic_ms
-        window = self._windows.setdefault(coordinator, Window(AT_ONCE))
+        window = self._windows.setdefault(coordinator, Window(AT_ONCE, longest_ms=FIRST_PAUSE_MS))
         if not window.has_room(now_ms):
             return
         due = {

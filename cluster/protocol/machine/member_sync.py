@@ -6,12 +6,11 @@ Nothing is sent while no change has ever been proposed and no node is too old, o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.machine.window import Window
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import (
     Item,
@@ -37,9 +36,6 @@ RETRY_MS = 4_000
 It counts from when the message can have arrived. It does not grow, since these messages carry suspensions and refusals.
 """
 
-PLACES = 8
-"""How many messages a peer may leave unanswered. Each repeats all that it lacks, so the next one carries any news."""
-
 SILENT_AFTER_MS = 15_000
 """Nothing is sent to a peer that has been silent for this long, unless it speaks only when asked."""
 
@@ -54,7 +50,6 @@ class _Peer:
     """The board's version and the peer's inventory when the last message was sent."""
     due_ms: int = 0
     sent_older: tuple[bytes, ...] = ()
-    window: Window = field(default_factory=lambda: Window(PLACES))
 
 
 class MemberSync:
@@ -126,7 +121,6 @@ class MemberSync:
         accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
         peer = self._peers[sender]
         peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
-        peer.window.clear()
         self.older[sender] = body.older
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
@@ -148,8 +142,6 @@ class MemberSync:
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
             if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_older):
                 continue
-            if not peer.window.has_room(now_ms):
-                continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
             is_fresh = state != peer.sent or now_ms >= peer.due_ms
@@ -160,8 +152,6 @@ class MemberSync:
                 )
                 peer.wants_reply, peer.sent, peer.sent_older = False, state, listed
                 peer.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
-                if differs:
-                    peer.window.sent(sent.signature, len(sent.letter), now_ms)
 
     def has_greeted(self, key: bytes) -> bool:
         """Return True if a peer has been heard, and is not too old."""

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from cluster.errors import UsageError
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Topic, Turn
-from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.codec import BadMessage, Message, stored_message
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.payees import (
@@ -38,9 +37,6 @@ RETRY_MS = 4_000
 It counts from when the message can have arrived. It does not grow, since these messages carry cancellations.
 """
 
-PLACES = 8
-"""How many messages a peer may leave unanswered. Each repeats all that it lacks, so the next one carries any news."""
-
 _MAX_SENT_BYTES = 300 * 1024
 
 
@@ -55,13 +51,11 @@ class Link:
     wants_reply: bool = False
     sent: object = None
     due_ms: int = 0
-    window: Window = field(default_factory=lambda: Window(PLACES))
 
     def receive(self, body: Payees) -> None:
         """Note what a peer's message says. The caller reads its dossiers."""
         self.holds, self.got, self.wants_reply = frozenset(body.holds), frozenset(body.got), body.wants_reply
         self.read = self.read.union(map(digest_of, body.dossiers)) & self.holds
-        self.window.clear()
 
     def lacking(self, offered: Sequence[Dossier]) -> list[Dossier]:
         """Return the dossiers that the peer has not read."""
@@ -89,14 +83,11 @@ class Link:
         offered, now_ms = offered[-MAX_LISTED:], turn.now.monotonic_ms
         if self.is_level(offered) and not self.wants_reply:
             return None
-        if not self.window.has_room(now_ms):
-            return self.window.due_ms
         state = ([dossier.digest for dossier in offered], self.holds, self.got, len(self.read))
         if state != self.sent or now_ms >= self.due_ms:
             sent = turn.send(Kind.PAYEES, peer, self.message(offered))
             self.wants_reply, self.sent = False, state
             self.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
-            self.window.sent(sent.signature, len(sent.letter), now_ms)
         return self.due_ms
 
 

@@ -18,11 +18,12 @@ class Window:
     """The messages to one peer that await an answer, each under a key of the caller's choice.
 
     A peer reads in order, so an answer also frees the places of all earlier messages, which were lost or ignored.
-    All places are freed if nothing is answered for twice the latest round trip.
+    All places are freed if nothing is answered for twice the latest round trip, or for `longest_ms`.
     """
 
-    def __init__(self, places: int) -> None:
+    def __init__(self, places: int, longest_ms: int = LONGEST_TIMEOUT_MS) -> None:
         self._places = places
+        self._longest_ms = longest_ms
         self._sizes: dict[Hashable, int] = {}
         self._sent_ms: dict[Hashable, int] = {}
         self._since_ms = 0
@@ -56,7 +57,7 @@ class Window:
         """Note the answer to a message. A late one lengthens the timeout, and an unknown one is ignored."""
         if (sent_ms := self._sent_ms.pop(key, None)) is not None:
             self._since_ms = now_ms
-            self._timeout_ms = min(max(FIRST_PAUSE_MS, 2 * (now_ms - sent_ms)), LONGEST_TIMEOUT_MS)
+            self._timeout_ms = min(max(FIRST_PAUSE_MS, 2 * (now_ms - sent_ms)), self._longest_ms)
         while key in self._sizes:
             del self._sizes[next(iter(self._sizes))]
 

@@ -1,4 +1,4 @@
-"""Closings and inventories keep their pace within a window, and other repeats slow down. Time is simulated."""
+"""Closings and inventories keep their pace, and other repeats slow down. Time is simulated."""
 
 from itertools import pairwise
 
@@ -53,30 +53,46 @@ def test_a_closing_keeps_its_pace():
     assert world.pauses_s(request_id)[:10] == [2] * 10
 
 
-def test_a_burst_of_changes_sends_a_silent_peer_one_window_of_inventories():
+def test_a_late_receipt_does_not_slow_the_next_closing():
+    world = World()
+    world.lose(Kind.CLOSE_RECEIPT)
+    closing = world.close(world.entropy())
+    assert world.run(lambda: world.times(Kind.CLOSE_RECEIPT))
+    [receipt] = [sent for _, sent in world.log if sent.kind is Kind.CLOSE_RECEIPT]
+    world.run(ms=1_500)
+    coordinator = world.client.coordinator
+    step = world.client.receive(coordinator, receipt.letter, receipt.signature, world.now, world.entropy())
+    world.perform("client", step)
+    assert closing.is_acknowledged
+    world.lose(Kind.CLOSE_REQUEST)
+    world.close(request_id := world.entropy())
+    world.run(ms=13_000)
+    assert world.pauses_s(request_id)[1:4] == [2] * 3
+
+
+def test_a_removal_does_not_wait_for_answers_to_earlier_inventories():
     world = World()
     world.lose(Kind.MEMBERS)
     world.propose_members("node0", world.edits(removed=["desk"]))
     for _ in range(20):
         world.board("node0").version += 1
         world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
-    assert len(world.times(Kind.MEMBERS, by="node0")) == 8
     world.lose()
-    assert world.run(lambda: world.board("node1").open, ms=4_000)
+    world.board("node0").version += 1
+    world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
+    assert world.run(lambda: world.board("node1").open, ms=500)
 
 
-def test_a_burst_of_payees_sends_a_silent_peer_one_window_of_inventories():
+def test_a_payees_cancellation_does_not_wait_for_answers_to_earlier_inventories():
     world = World(COMPANY, people=PEOPLE)
     ann = world.fetch("ann")
-    world.lose(Kind.PAYEES)
     for number in range(1, 7):
+        world.lose(Kind.PAYEES)
         world.perform(
             "ann", ann.propose_payee([address(number)], f"p{number}", NO_WALLET, world.now, world.entropy())
         )
         world.perform("ann", ann.answer_payee(ann.payees.proposed.id, False, world.now, world.entropy()))
-    assert len(world.times(Kind.PAYEES, by="ann")) == 8
-    world.lose()
-    assert world.run(lambda: ann.payees.is_loaded(ann.coordinator), ms=4_000)
+        assert len(world.times(Kind.PAYEES, by="ann")) == 2
 
 
 def test_an_unanswered_search_for_wallets_slows_down_until_a_reconnection():
@@ -113,3 +129,14 @@ def test_an_unanswered_drill_slows_down_until_a_reconnection():
     world.lose()
     world.restart("coord")
     assert world.run(lambda: world.client.drills[drill_id].whole, ms=4_500)
+
+
+def test_an_unanswered_wallet_proposal_slows_down_until_a_reconnection():
+    world = World()
+    world.lose(Kind.KEYGEN_REQUEST)
+    view = world.propose(world.charter(1, "second"))
+    world.run(ms=23_000)
+    assert world.pauses_s(header_of(view.request.letter).request_id) == [2, 4, 8, 8]
+    world.lose()
+    world.restart("coord")
+    assert world.run(lambda: world.times(Kind.KEYGEN_REQUEST, by="client"), ms=4_500)
