@@ -101,7 +101,7 @@ class Demo:
         """Run every step and return the results for `--json`. Raise ClusterError if a step does not go as expected."""
         begun_s = int(time.time()) - CHAIN_AGE_S
         with (
-            LocalCluster(self.root, PROFILES, kdf_memory_mib=KDF_MEMORY_MIB) as cluster,
+            LocalCluster(self.root, PROFILES, KDF_MEMORY_MIB, approves_by_command=False) as cluster,
             RegtestChain(self.root / "chain", begun_s) as chain,
             ChainServer(chain) as server,
         ):

@@ -28,6 +28,8 @@ from cluster.admin.pending import CopyAwaited, Matter, WalletProposed
 from cluster.errors import ClusterError, StateError, error_of
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
+from cluster.process.party import unseal_seed
+from cluster.protocol.keys.sealed import passphrase_bytes
 
 __all__ = ["COORDINATOR", "CLIENT", "Done", "LocalCluster", "free_port"]
 
@@ -72,6 +74,7 @@ class LocalCluster:
         bind: the address that it listens on, if that differs from `endpoint`.
         popen: starts a process, like `subprocess.Popen`.
         has_anchors: True gives each node an anchor, as the members of a channel wallet need.
+        approves_by_command: False approves from this process, which computes no fingerprint to show.
     """
 
     root: Path
@@ -85,6 +88,7 @@ class LocalCluster:
     bind: str = ""
     popen: Callable[..., subprocess.Popen[bytes]] = subprocess.Popen
     has_anchors: bool = False
+    approves_by_command: bool = True
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -243,7 +247,16 @@ class LocalCluster:
 
     def approve(self, name: str, subject: str) -> None:
         """Approve the request with the id `subject` as the owner of the node `name`."""
-        self.run(name, "approve", subject, passphrase=True).need()
+        if self.approves_by_command:
+            self.run(name, "approve", subject, passphrase=True).need()
+            return
+        passphrase = self._passphrase_file(name).read_text(encoding="utf-8").strip()
+        node = self.node(name)
+        seed = unseal_seed(node.datadir, passphrase_bytes(passphrase))
+        try:
+            node.approve(subject, seed.keys(NETWORK).identity().sign)
+        finally:
+            seed.wipe()
 
     def _confirm_copy(self, name: str, wallet: str) -> None:
         file = self.root / f"{name}.{wallet}.json"
