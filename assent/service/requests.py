@@ -15,13 +15,12 @@ import zmq
 from assent._client.file_watch import wake_log_watches
 from assent._client.records import wallets_of_client
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.signing import record_if_ended, submit
+from assent._client.signing.signing import RequestToSend, record_if_ended, submit
 from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
 from assent._client.stamps import file_stamp
 from assent.events import Progress
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
-from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.closing import Closing
 from cluster.devices.exchanges import CLOSING_LIFE_MS
@@ -31,7 +30,6 @@ from cluster.io.transport.connector import LinkState
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.requests.subject import Subject
 
 __all__ = ["OpenRequests", "RequestNews"]
 
@@ -90,10 +88,10 @@ class OpenRequests:
         """Drop the connection, so that the next one goes to the coordinators of a new roster. This does not wait."""
         self._thread.submit(self._disconnect)
 
-    def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
-        """Store and send a new request, or resume the request `earlier`."""
-        wallet_id = subject.wallet.wallet_id
-        self._call(lambda: self._link_for(wallet_id).send(subject, earlier, life_s))
+    def send(self, requests: Sequence[RequestToSend]) -> None:
+        """Store and send, or resume, one or more requests of one wallet."""
+        wallet_id = requests[0].subject.wallet.wallet_id
+        self._call(lambda: self._link_for(wallet_id).send(requests))
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
         """Stop following requests whose closing is stored, and ask the coordinators to close them."""
@@ -212,8 +210,8 @@ class _Link:
         self._report_if_down()
         self._announce_news()
 
-    def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
-        submit(self._progress, self._connection, subject, earlier, life_s)
+    def send(self, requests: Sequence[RequestToSend]) -> None:
+        submit(self._progress, self._connection, requests)
         self.poll()
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from assent._client.payment_state.machine import PaymentState
@@ -16,6 +17,7 @@ from assent._client.payments.requesting import (
     without_unproven_refusal,
 )
 from assent._client.signing.closing import record_closed
+from assent._client.signing.signing import RequestToSend
 from assent._client.state import SyncedWallet
 from assent.service.requests import OpenRequests, RequestNews
 from cluster.protocol.requests.subject import Subject
@@ -23,12 +25,24 @@ from cluster.protocol.requests.subject import Subject
 __all__ = ["ServiceSigner"]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ServiceSigner:
     """Requests the signatures of one wallet's payments. A signature appears in the record log when it arrives."""
 
     wallet: SyncedWallet
     requests: OpenRequests
+    _gathered: list[RequestToSend] | None = None
+
+    @contextmanager
+    def gathering(self) -> Iterator[None]:
+        """Store the requests of a `with` block in one commit at its end, and send them then."""
+        gathered = self._gathered = list[RequestToSend]()
+        try:
+            yield
+        finally:
+            self._gathered = None
+        if gathered:
+            self.requests.send(gathered)
 
     def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
         """Send or resume an attempt's request, or else store its verdicts. Raise if the request has failed."""
@@ -36,21 +50,38 @@ class ServiceSigner:
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
         if news is not None and news.error is None:
-            codes = [
-                code for said in news.verdicts if said.decision in ("ask", "wait") for code in said.codes
-            ]
-            attempt = replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, codes) else attempt
+            attempt = _with_delay(payment, attempt, news)
         if news is None or attempt.needs_longer_request:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked
-            self.requests.send(
+            request = RequestToSend(
                 subject, request_to_resume(self.wallet, attempt), request_life_s(ledger, attempt)
             )
+            if self._gathered is None:
+                self.requests.send([request])
+            else:
+                self._gathered.append(request)
             return
         store_verdicts(ledger, payment, attempt, news.verdicts)
         if news.error is not None:
             self.requests.forget([request_id])
             raise without_unproven_refusal(news.error)
+
+    def store_news(self, attempts: Sequence[tuple[Payment, Attempt]]) -> set[bytes]:
+        """Store in one commit the verdicts that call for no `request`, and return the ids of their payments."""
+        ledger, stored = self.wallet.ledger, set[bytes]()
+        if not any(attempt.request for _, attempt in attempts):
+            return stored
+        by_request = self.requests.news(ledger.wallet_id)
+        with ledger.book.writing():
+            for payment, attempt in attempts:
+                news = by_request.get(self._request_id(attempt))
+                if news is None or news.error is not None:
+                    continue
+                if not (current := _with_delay(payment, attempt, news)).needs_longer_request:
+                    store_verdicts(ledger, payment, current, news.verdicts)
+                    stored.add(payment.id)
+        return stored
 
     def close(self, request_ids: Sequence[bytes]) -> None:
         """Record that these requests are closed, and have the coordinators told as soon as they can be reached."""
@@ -64,8 +95,9 @@ class ServiceSigner:
         news = self.requests.news(self.wallet.ledger.wallet_id)
         unsigned = [(p, attempt) for p in state.holders() if (attempt := state.to_request(p)) is not None]
         if unwanted := news.keys() - {self._request_id(attempt) for _, attempt in unsigned}:
-            for request_id in unwanted:  # the last reply can arrive together with the signature
-                self.wallet.ledger.index.add_last_answers(request_id, news[request_id].last_answers)
+            with self.wallet.book.writing():
+                for request_id in unwanted:  # the last reply can arrive together with the signature
+                    self.wallet.ledger.index.add_last_answers(request_id, news[request_id].last_answers)
             self.requests.forget(unwanted)
         return [
             (p, attempt) for p, attempt in unsigned if _is_new(news.get(self._request_id(attempt)), attempt)
@@ -75,6 +107,11 @@ class ServiceSigner:
         """Return the id of the attempt's open, unexpired request, or empty bytes."""
         request = attempt.request
         return request.id if request is not None and request.expires_ms > self.wallet.ledger.now_ms() else b""
+
+
+def _with_delay(payment: Payment, attempt: Attempt, news: RequestNews) -> Attempt:
+    codes = [code for said in news.verdicts if said.decision in ("ask", "wait") for code in said.codes]
+    return replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, codes) else attempt
 
 
 def _is_new(news: RequestNews | None, attempt: Attempt) -> bool:

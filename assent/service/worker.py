@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import replace
 from enum import Enum, auto
-from itertools import islice
+from itertools import groupby, islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from assent._client.holdings import freshness
@@ -52,6 +52,9 @@ _LOAD_ALL_EVERY_S = 60.0
 
 _MOST_REQUESTS, _MOST_BROADCASTS = 50, 100
 """The limits of one round, which holds its payments' locks. With two, neither backlog stops the other."""
+
+_REQUESTS_IN_A_COMMIT = 10
+"""The nodes sign these while the next are prepared."""
 
 _MOST_ROUND_S = 1.0
 """How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
@@ -330,12 +333,34 @@ class WalletWorker:
     def _take_all(self, steps: Sequence[_Step]) -> bool:
         requests, broadcasts = _split(steps)
         end = time.monotonic() + _MOST_ROUND_S
-        for step in requests:
-            self._request(step)
-            if step.action is _Action.REDRAFT or time.monotonic() > end:
+        done = self._signer.store_news(
+            [(step.payment, step.attempt) for step in filter(self._may_share_commit, requests)]
+        )
+        for group in self._grouped([step for step in requests if step.payment.id not in done]):
+            self._request_together(group)
+            if group[0].action is _Action.REDRAFT or time.monotonic() > end:
                 break  # a redraft has sent a request that this round's state lacks
         self._broadcast(broadcasts)  # last, because only this waits for the network
         return bool(steps)
+
+    def _grouped(self, steps: Sequence[_Step]) -> Iterator[list[_Step]]:
+        for may_share, alike in groupby(steps, self._may_share_commit):
+            while group := list(islice(alike, _REQUESTS_IN_A_COMMIT if may_share else 1)):
+                yield group
+
+    def _may_share_commit(self, step: _Step) -> bool:
+        """Return True for a queued payment's request, unless it has failed before and could fail the others."""
+        is_queued = step.action is _Action.REQUEST and step.payment.queued is not None
+        return is_queued and not self._retry_of(step).tries
+
+    def _request_together(self, steps: Sequence[_Step]) -> None:
+        try:
+            with self._signer.gathering() if len(steps) > 1 else nullcontext():
+                for step in steps:
+                    self._request(step)
+        except Exception as error:
+            for step in steps:
+                self._postpone(step, error)
 
     def _request(self, step: _Step) -> None:
         try:

@@ -155,9 +155,9 @@ class _Connection:
         if error is None:  # release the lock, as the command may next wait a long time for a confirmation
             self._release_lock()
 
-    def send(self, step: Step) -> None:
-        """Store the records that the state machine produced, then send its messages once connected."""
-        self._driver.do(lambda now, entropy: step)
+    def send(self, *steps: Step) -> None:
+        """Store the records of the state machine's steps in one commit, then send their messages once connected."""
+        self._driver.carry_out(steps)
 
     def poll(self) -> None:
         """Handle the messages that have arrived and resend what is due, without waiting. Then release the lock."""

@@ -207,7 +207,7 @@ class Driver:
     def do(self, act: Callable[[Now, bytes], Step]) -> Step:
         """Run the state machine action `act(now, entropy)`, then store the records and send the messages it returns."""
         step = act(self._clock(), os.urandom(ENTROPY_BYTES))
-        self._carry_out([step])
+        self.carry_out([step])
         return step
 
     def stop(self) -> None:
@@ -245,7 +245,7 @@ class Driver:
         self._on_turn()
         arrived = self._links.receive()
         if arrived:
-            self._carry_out([self._receive(message) for message in arrived])
+            self.carry_out([self._receive(message) for message in arrived])
         if self._wake_at_ms is not None and self._clock().monotonic_ms >= self._wake_at_ms:
             self.do(self._machine.tick)
         if control is not None:
@@ -259,7 +259,7 @@ class Driver:
             arrived.sender, arrived.letter, arrived.signature, now, os.urandom(ENTROPY_BYTES)
         )
 
-    def _carry_out(self, steps: Sequence[Step]) -> None:
+    def carry_out(self, steps: Sequence[Step]) -> None:
         """Commit the steps' records, then send their messages. Every safety guarantee depends on this order."""
         records = [record for step in steps for record in step.store]
         if records:

@@ -122,8 +122,8 @@ class Connection:
             self._coordinator.expiries_ms.pop(request_id, None)
         return SimpleNamespace(awaited=(), is_acknowledged=False), []
 
-    def send(self, records: Sequence[Body]) -> None:
-        if records:
+    def send(self, *steps: Sequence[Body]) -> None:
+        if records := [record for step in steps for record in step]:
             self._party.append_records(*records, wallet_id=self._wallet_id)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:

@@ -12,16 +12,14 @@ from payments.computer import Computer
 from assent._client.payments.queued import draft_next
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
-from assent._client.signing.signing import record_if_ended, submit
+from assent._client.signing.signing import RequestToSend, record_if_ended, submit
 from assent._client.state import SyncedWallet
 from assent.events import ignore
 from assent.service.events import ServiceTrouble
 from assent.service.requests import RequestNews, _Link
 from assent.service.worker import WalletWorker
-from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import ENDED
 from cluster.errors import ClusterError
-from cluster.protocol.requests.subject import Subject
 
 SETTINGS = ServiceConfig(batch_every_s=15, batch_size=3)
 
@@ -36,9 +34,9 @@ class Requests:
         self._connection.roster = session.party.roster
         self._views = self._connection.signing
 
-    def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
-        view = submit(ignore, self._connection, subject, earlier, life_s)
-        self._coordinator.on_request(view.subject)
+    def send(self, requests: Sequence[RequestToSend]) -> None:
+        for view in submit(ignore, self._connection, requests):
+            self._coordinator.on_request(view.subject)
         self.poll()
 
     def poll(self) -> bool:

@@ -13,9 +13,12 @@ from worlds.spends import RESCUE
 
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.refused_coins import Objection
+from assent._client.payments.driver import Driver
 from assent._client.payments.queued import draft_next
 from assent.service.requests import _Link
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
+from cluster.devices.client import Client
+from cluster.io.storage.store import Store
 from cluster.io.walletdb.database import WalletDb
 from taproot import Network, script_to_address
 
@@ -190,5 +193,30 @@ def test_after_a_restart_a_rescue_is_resumed_before_other_payments(make):
     drafted(pocket, submission(1), submission(2))
     with pocket.serving(), spy(_Link, "send") as send:
         pocket.worker.step()
-    first, *others = (call.args[1].spend.outputs[0].script_pubkey for call in send.call_args_list)
+    first, *others = (call.args[1][0].subject.spend.outputs[0].script_pubkey for call in send.call_args_list)
     assert first == RESCUE and others
+
+
+def test_queued_requests_share_a_commit_and_their_verdicts_need_no_psbt(make):
+    pocket = make(*[100_000] * 3, policy=ASKING)
+    drafted(pocket, *map(submission, (1, 2, 3)))
+    with pocket.serving(), spy(Store, "append") as append, spy(Driver, "request") as request:
+        assert pocket.serve(10, lambda: all(pocket.info(number).approvals for number in (1, 2, 3)))
+    assert ["request"] * 3 in [[record.kind for record in call.args[1]] for call in append.call_args_list]
+    assert request.call_count == 3
+
+
+def test_a_request_that_cannot_be_made_keeps_back_no_other_and_none_is_sent_unstored(make):
+    pocket = make(*[100_000] * 3, policy=ASKING)
+    drafted(pocket, submission(1), submission(2, sats=22_222), submission(3))
+    ask_for = Client.ask_for
+
+    def failing(client, subject, *args, **options):
+        if subject.spend.sent_sats == 22_222:
+            raise ValueError("too large")
+        return ask_for(client, subject, *args, **options)
+
+    with pocket.serving(), mock.patch.object(Client, "ask_for", failing):
+        pocket.serve(10)
+    assert len(pocket.questions()) == pocket.count_requests() == 2
+    assert pocket.troubles()

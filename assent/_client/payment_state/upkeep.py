@@ -55,11 +55,20 @@ def _update_unconfirmed(ledger: Ledger, state: PaymentState) -> None:
         for (txid,) in ledger.book.rows("SELECT txid FROM tx WHERE height IS NULL"):
             if txid not in standing and state.owner(txid) and not state.graph.confirmations(txid):
                 ledger.book.drop(txid)
-    for attempt in sorted(standing.values(), key=lambda attempt: attempt.number):
-        if ledger.book.raw(attempt.txid) is None or _has_unmarked_input(ledger, attempt):
-            record = attempt.record
-            inputs = tuple(OutPoint(*outpoint) for outpoint in record.inputs)
-            ledger.book.take([ChainTx(record.txid, attempt.raw, inputs, record.outputs, record.vsize)])
+    attempts = sorted(standing.values(), key=lambda attempt: attempt.number)
+    if any(_needs_storing(ledger, attempt) for attempt in attempts):
+        # Each is checked only after those before it are stored, because it may spend their change.
+        ledger.book.take(_as_transaction(attempt) for attempt in attempts if _needs_storing(ledger, attempt))
+
+
+def _as_transaction(attempt: Attempt) -> ChainTx:
+    record = attempt.record
+    inputs = tuple(OutPoint(*outpoint) for outpoint in record.inputs)
+    return ChainTx(record.txid, attempt.raw, inputs, record.outputs, record.vsize)
+
+
+def _needs_storing(ledger: Ledger, attempt: Attempt) -> bool:
+    return ledger.book.raw(attempt.txid) is None or _has_unmarked_input(ledger, attempt)
 
 
 def _has_unmarked_input(ledger: Ledger, attempt: Attempt) -> bool:

@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
@@ -17,12 +18,21 @@ from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
 from cluster.process.device_connection import ClientConnection, now
+from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.kinds import Decision, SignerPart
 from cluster.protocol.requests.subject import Signed, Subject
 from policy.judging.tags import awaits_chain
 from taproot import SignedTransaction
 
-__all__ = ["RequestTooShort", "SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
+__all__ = [
+    "RequestTooShort",
+    "RequestToSend",
+    "SigningResult",
+    "ask",
+    "obtain_signature",
+    "record_if_ended",
+    "submit",
+]
 
 _QUIET_S = 5.0
 """Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
@@ -125,7 +135,7 @@ def ask(
     verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
     quiet_until = time.monotonic() + _QUIET_S
     with client.line() as connection:
-        view = submit(client.progress, connection, subject, earlier, life_s)
+        (view,) = submit(client.progress, connection, [RequestToSend(subject, earlier, life_s)])
 
         def is_done() -> bool:
             if view.open and is_too_short(view):
@@ -203,24 +213,35 @@ def _needs_a_round_trip(view: SigningView, verdicts: Verdicts) -> bool:
     return bool(view.nodes) and None not in reachable and is_short
 
 
-def submit(
-    progress: Progress,
-    connection: ClientConnection,
-    subject: Subject,
-    earlier: ClientRequest | None,
-    life_s: int,
-) -> SigningView:
-    """Send a signing request to the coordinator, and return the object that tracks its progress.
+class RequestToSend(NamedTuple):
+    """A new signing request, or the request `earlier`, which is to be resumed."""
 
-    If `earlier` is given, that request is queued for resending. Otherwise a new request is stored and then
-    sent.
+    subject: Subject
+    earlier: ClientRequest | None
+    life_s: int
+
+
+def submit(
+    progress: Progress, connection: ClientConnection, requests: Sequence[RequestToSend]
+) -> list[SigningView]:
+    """Send signing requests to the coordinator, and return the objects that track their progress.
+
+    Resumed requests are queued for resending. New ones are stored in one commit, and then sent.
     """
-    if earlier is not None:
-        request_id = earlier.subject.request_id
-        connection.client.signing[request_id] = SigningView(earlier)
-        progress(RequestResumed(request_id))
-    else:
-        request_id, step = connection.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
-        connection.send(step)
+    client = connection.client
+    views = []
+    steps: dict[bytes, Step] = {}
+    for subject, earlier, life_s in requests:
+        if earlier is not None:
+            request_id = earlier.subject.request_id
+            client.signing[request_id] = SigningView(earlier)
+            progress(RequestResumed(request_id))
+        else:
+            request_id, step = client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
+            steps[request_id] = step
+        views.append(client.signing[request_id])
+    if steps:
+        connection.send(*steps.values())
+    for request_id in steps:
         progress(RequestSent(request_id))
-    return connection.client.signing[request_id]
+    return views
