@@ -337,7 +337,7 @@ class WalletWorker:
             [(step.payment, step.attempt) for step in filter(self._may_share_commit, requests)]
         )
         for group in self._grouped([step for step in requests if step.payment.id not in done]):
-            self._request_together(group)
+            self._request_together(group, end)
             if group[0].action is _Action.REDRAFT or time.monotonic() > end:
                 break  # a redraft has sent a request that this round's state lacks
         self._broadcast(broadcasts)  # last, because only this waits for the network
@@ -353,11 +353,13 @@ class WalletWorker:
         is_queued = step.action is _Action.REQUEST and step.payment.queued is not None
         return is_queued and not self._retry_of(step).tries
 
-    def _request_together(self, steps: Sequence[_Step]) -> None:
+    def _request_together(self, steps: Sequence[_Step], end: float) -> None:
         try:
             with self._signer.gathering() if len(steps) > 1 else nullcontext():
                 for step in steps:
                     self._request(step)
+                    if time.monotonic() > end:
+                        break
         except Exception as error:
             for step in steps:
                 self._postpone(step, error)

@@ -206,6 +206,21 @@ def test_queued_requests_share_a_commit_and_their_verdicts_need_no_psbt(make):
     assert request.call_count == 3
 
 
+def test_a_slow_request_ends_the_round_although_others_could_share_its_commit(make):
+    pocket = make(*[100_000] * 3, policy=ASKING)
+    drafted(pocket, *map(submission, (1, 2, 3)))
+    request = Driver.request
+
+    def slow(*args):
+        request(*args)
+        time.sleep(1.5)  # the clock is simulated
+
+    with pocket.serving(), mock.patch.object(Driver, "request", slow):
+        pocket.worker.step()
+        assert pocket.count_requests() == 1
+        assert pocket.serve(10, lambda: len(pocket.questions()) == 3)
+
+
 def test_a_request_that_cannot_be_made_keeps_back_no_other_and_none_is_sent_unstored(make):
     pocket = make(*[100_000] * 3, policy=ASKING)
     drafted(pocket, submission(1), submission(2, sats=22_222), submission(3))
