@@ -134,7 +134,7 @@ class ClosingHandler:
         return job is not None and node in job.unproposed
 
     def _window(self, client: bytes, node: bytes) -> Window:
-        return self._windows.setdefault((client, node), Window(PLACES))
+        return self._windows.setdefault((client, node), Window(PLACES, longest_ms=FIRST_PAUSE_MS))
 
     def _send(self, client: bytes, node: bytes, turn: Turn) -> None:
         """Send the newest proofs that were never sent, and then those sent longest ago. Their pause does not grow."""

@@ -10,8 +10,9 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 from enum import Enum, auto
 
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.machine.window import Window
+from cluster.protocol.machine.window import LONGEST_TIMEOUT_MS, Window
 
 PLACES = 16
 """How many messages of one queue may be unanswered."""
@@ -32,8 +33,8 @@ class Traffic(Enum):
 
 
 class _Queue:
-    def __init__(self) -> None:
-        self.window = Window(PLACES)
+    def __init__(self, traffic: Traffic) -> None:
+        self.window = Window(PLACES, FIRST_PAUSE_MS if traffic is Traffic.URGENT else LONGEST_TIMEOUT_MS)
         self.by_party: dict[bytes, dict[Hashable, Send]] = {}
         self._turns = Counter[bytes]()
 
@@ -91,5 +92,5 @@ class SendQueues:
 
     def _queues(self, node: bytes) -> dict[Traffic, _Queue]:
         if node not in self._by_node:
-            self._by_node[node] = {traffic: _Queue() for traffic in Traffic}
+            self._by_node[node] = {traffic: _Queue(traffic) for traffic in Traffic}
         return self._by_node[node]

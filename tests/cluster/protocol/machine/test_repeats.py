@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+import pytest
 from worlds.backlog import BacklogWorld
 from worlds.members import MemberWorld
 from worlds.suppliers import COMPANY, PEOPLE, Proposing, address
@@ -68,6 +69,25 @@ def test_a_late_receipt_does_not_slow_the_next_closing():
     world.close(request_id := world.entropy())
     world.run(ms=13_000)
     assert world.pauses_s(request_id)[1:4] == [2] * 3
+
+
+@pytest.mark.parametrize("kind", [Kind.PROPOSE, Kind.CLOSE_RELAY], ids=["rescue", "closing"])
+def test_a_nodes_late_answer_does_not_slow_the_coordinators_urgent_repeats(kind):
+    world = World()
+
+    def begin():
+        return world.ask(note="rescue") if kind is Kind.PROPOSE else world.close(world.entropy())
+
+    world.round_trip_ms = 1_900
+    begin()
+    world.run(ms=6_000)
+    world.round_trip_ms = 10
+    world.lose(kind)
+    begin()
+    world.run(ms=13_000)
+    times = world.times(kind, to="node0")
+    # Requests are checked every 2 s, so a single repeat can miss its check.
+    assert min(later - earlier for earlier, later in pairwise(times)) <= 2_500
 
 
 def test_a_removal_does_not_wait_for_answers_to_earlier_inventories():
