@@ -62,6 +62,8 @@ class SendQueues:
         """Send a message for `party` now or when its turn comes, unless it is queued or on its way already."""
         queues = self._queues(node)
         for other, queue in queues.items():
+            if traffic is Traffic.URGENT and other is not traffic:
+                continue  # a rescue is first proposed unread, and that window may wait far longer
             is_queued = other.value <= traffic.value and key in queue.by_party.get(party, ())
             if is_queued or queue.window.awaits(key, turn.now.monotonic_ms):
                 return

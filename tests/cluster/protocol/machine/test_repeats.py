@@ -1,12 +1,14 @@
 """Closings and inventories keep their pace, and other repeats slow down. Time is simulated."""
 
 from itertools import pairwise
+from unittest.mock import Mock
 
 import pytest
 from worlds.backlog import BacklogWorld
 from worlds.members import MemberWorld
 from worlds.suppliers import COMPANY, PEOPLE, Proposing, address
 
+from cluster.coordinator.send_queues import SendQueues, Traffic
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
@@ -71,23 +73,32 @@ def test_a_late_receipt_does_not_slow_the_next_closing():
     assert world.pauses_s(request_id)[1:4] == [2] * 3
 
 
-@pytest.mark.parametrize("kind", [Kind.PROPOSE, Kind.CLOSE_RELAY], ids=["rescue", "closing"])
-def test_a_nodes_late_answer_does_not_slow_the_coordinators_urgent_repeats(kind):
+def test_a_nodes_late_receipt_does_not_slow_the_next_proof():
     world = World()
-
-    def begin():
-        return world.ask(note="rescue") if kind is Kind.PROPOSE else world.close(world.entropy())
-
     world.round_trip_ms = 1_900
-    begin()
+    world.close(world.entropy())
     world.run(ms=6_000)
-    world.round_trip_ms = 10
-    world.lose(kind)
-    begin()
+    world.lose(Kind.CLOSE_RELAY)
+    world.close(world.entropy())
     world.run(ms=13_000)
-    times = world.times(kind, to="node0")
-    # Requests are checked every 2 s, so a single repeat can miss its check.
-    assert min(later - earlier for earlier, later in pairwise(times)) <= 2_500
+    times = world.times(Kind.CLOSE_RELAY, to="node0")
+    assert max(later - earlier for earlier, later in pairwise(times)) <= 2_500
+
+
+@pytest.mark.parametrize("first", Traffic)
+def test_a_nodes_late_answer_does_not_slow_an_urgent_repeat_whichever_queue_sent_it_first(first):
+    queues, send = SendQueues(), Mock(return_value=100)
+
+    def is_sent(traffic, key, at_ms):
+        send.reset_mock()
+        queues.add(b"node", traffic, b"client", key, send, Mock(now=Mock(monotonic_ms=at_ms)))
+        return send.called
+
+    assert is_sent(first, "earlier", 0)
+    queues.answered(b"node", "earlier", 8_000)
+    assert is_sent(first, "rescue", 10_000)
+    assert is_sent(Traffic.URGENT, "rescue", 12_000)
+    assert not is_sent(Traffic.URGENT, "rescue", 13_000)
 
 
 def test_a_removal_does_not_wait_for_answers_to_earlier_inventories():
