@@ -177,7 +177,15 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         collector = Collector()
         for _ in range(30):
             phone.picture(tmp_path / "frame.png", whole=False)
-            zbar = ["zbarimg", "-q", "--raw", "--nodbus", tmp_path / "frame.png"]
+            zbar = [
+                "zbarimg",
+                "-q",
+                "--raw",
+                "--nodbus",
+                "-Sdisable",
+                "-Sqrcode.enable",
+                tmp_path / "frame.png",
+            ]
             progress = collector.add(subprocess.run(zbar, capture_output=True, check=False).stdout)
             if progress.is_complete:
                 break
