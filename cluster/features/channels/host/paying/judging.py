@@ -153,7 +153,7 @@ class Judging:
     def _approve(self, pending: Pending) -> None:
         if pending.progress is Progress.SENDING:
             return
-        if pending.progress is Progress.UNDECIDED or pending.trouble:
+        if pending.progress is Progress.UNDECIDED or pending.trouble or pending.times_requested > 1:
             self._teller.note(pending)
         pending.progress, pending.trouble = Progress.SENDING, None
         pending.until_ms = self._wallet.context.now_ms + TRY_FOR_MS

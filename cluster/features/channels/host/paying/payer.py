@@ -138,6 +138,7 @@ class Payer:
                 continue
             if isinstance(found, Pending):
                 known.append(found)
+                found.times_requested += 1
                 # A removed key's request is only followed to its end. It must not start to pay.
                 is_inherited = found.client != message.header.sender
                 if (

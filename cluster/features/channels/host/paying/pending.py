@@ -45,6 +45,8 @@ class Pending:
     ask_at_ms: int | None = 0
     """When members may be asked about it next, or None while they are."""
     backoff: Backoff = field(default_factory=lambda: Backoff(longest_ms=LONGEST_PAUSE_MS))
+    times_requested: int = 0
+    """After its first repeat the client's pauses grow, so it is told of the approval without asking."""
     refusers: set[bytes] = field(default_factory=set)
     """The members that approved its job, and then gave no verdict."""
     channel: bytes = b""
