@@ -174,11 +174,14 @@ class SeatedPhone:
 
     def receive(self, sender, letter, signature, now, entropy) -> Step:
         if sender == self._gateway():
-            self._loop.run_until_complete(self.phone.receive(signature + letter))
+            # The first device may run the world while the phone waits for its reply.
+            run = self._loop.create_task if self._loop.is_running() else self._loop.run_until_complete
+            run(self.phone.receive(signature + letter))
         return self._step()
 
     def tick(self, now, entropy) -> Step:
-        self._loop.run_until_complete(self.phone.tick())
+        if not self._loop.is_running():
+            self._loop.run_until_complete(self.phone.tick())
         return self._step()
 
     def _gateway(self) -> bytes:
