@@ -72,6 +72,8 @@ def main():
     ]
     env = dict(os.environ)
     env.pop("PYTHONPATH", None)  # it would shadow the installed wheel in the processes that tests start
+    if tier is Tier.all:  # its largest test computes for minutes, with a fraction of a core
+        options += ["-o", "faulthandler_timeout=1800"]
     if tier is Tier.soak:
         env = soak.settings() | env
         options += ["-o", f"faulthandler_timeout={4 * 3600}"]
