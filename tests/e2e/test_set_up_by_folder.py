@@ -4,6 +4,7 @@ import json
 import os
 import re
 from contextlib import closing
+from functools import partial
 
 import pytest
 from e2e.joined import ASKED, QUICK, Devices, root_of
@@ -214,9 +215,8 @@ def test_an_older_signer_needs_the_extra_steps(walk, number):
 def test_the_signer_waits_in_a_folder_for_an_older_first_device(walk, number):
     devices, stick = walk.devices, walk.stick
     owner = devices.people["home"]
-    owner.gives = lambda *words: Terminal(
-        *words, env=owner.env | {"PYTHONPATH": ""}, program=[PROGRAMS[number]]
-    )
+    for person in (owner, devices.people["phone"]):  # an online node of today would refuse that coordinator
+        person.gives = partial(Terminal, env=person.env | {"PYTHONPATH": ""}, program=[PROGRAMS[number]])
     devices.start("--offline", "offline")
     devices.join("phone")
     assert owner.gives("offline", "export", "--out", stick.at_home).end() == 0
