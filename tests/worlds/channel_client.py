@@ -105,27 +105,37 @@ def lay_down(root, patch, kind=Hosted):
     cluster.savings = cluster.make_wallet(1)
     if cluster.books:
         send_terms(cluster.accept())
-    cluster.stop(cluster.user)
+    lay_down_client(cluster, cluster.user, root, patch)
+    return cluster
+
+
+def lay_down_client(cluster, name, root, patch):
+    """Stop a simulated client, and write its data directory to `root`/made."""
+    cluster.stop(name)
     patch.chdir(root)
     (root / "pass").write_text("correct horse\n")
     (root / "pass").chmod(0o600)
-    who = "--role", "client", "--name", cluster.user, "--network", cluster.network
+    who = "--role", "client", "--name", name, "--network", cluster.network
     assert run(["init", *who, "--datadir", "made", "--kdf-memory", "19", *PASS]) == 0
     datadir = DataDir(root / "made", cluster.network)
     if cluster.network == "mainnet":
         config = datadir.path / "config.yaml"
         config.write_text(config.read_text().replace("allow_mainnet: false", "") + "allow_mainnet: true\n")
-    [entry] = (each for each in cluster.roster.clients if each.name == cluster.user)
+    [entry] = (each for each in cluster.roster.clients if each.name == name)
     part = replace(
         read_public_part(public_file(datadir).read_bytes()),
         identity=entry.identity,
         transport=entry.transport,
     )
-    public_file(datadir).write_bytes(write_public_part(part, cluster.seats[cluster.user].identity))
+    public_file(datadir).write_bytes(write_public_part(part, cluster.seats[name].identity))
     with opened(datadir, "client") as party:
         party.append_records(RosterRecord(cluster.now.wall_ms, encode(cluster.roster)))
         party.store.append(cluster.seats["client"].disk)
-    return cluster
+
+
+def keys_of(cluster, name):
+    identity = cluster.seats[name].identity
+    return SimpleNamespace(identity=lambda: identity, transport=lambda: SimpleNamespace(secret=b""))
 
 
 class Purse:
@@ -137,8 +147,7 @@ class Purse:
         shutil.copytree("made", "client")
         self.cluster, self.capsys, self.datadir = cluster, capsys, DataDir(root / "client", cluster.network)
         self.node, self.said, self.out = PaperNode(1), "", ""
-        identity = cluster.seats[cluster.user].identity
-        self.keys = SimpleNamespace(identity=lambda: identity, transport=lambda: SimpleNamespace(secret=b""))
+        self.keys = keys_of(cluster, cluster.user)
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
         patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)

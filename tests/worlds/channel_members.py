@@ -41,10 +41,12 @@ class Nodes(PolicedWorld):
     """Nodes whose anchors move as in a real process, and which must prove each start."""
 
     vouched = False
+    approvers = None
 
     def __init__(self, t=2, n=3, seed=1):
         self._senders = {}
-        super().__init__("", t, n, seed=seed, coordinators=(HOST, OTHER))
+        people = {"people": self.approvers} if self.approvers else {}
+        super().__init__("", t, n, seed=seed, coordinators=(HOST, OTHER), **people)
 
     def restart(self, name):
         if not self.seats[name].boots:
