@@ -17,6 +17,7 @@ from assent._client.channels.invoices import invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
+from assent._client.channels.payments.elsewhere import check_address_half
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.channels.results import Channel, ChannelWallet, RouteHint
@@ -400,6 +401,7 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         wait_s: float = 0,
+        ignore_link: bool = False,
     ) -> InvoiceReceipt:
         """Pay a Lightning invoice through this wallet's channels if they can, and otherwise by a swap.
 
@@ -408,11 +410,15 @@ class Wallet(WalletAccess):
 
         `via` allows only one way, as do a cap on the routing fee and the URL of a swap `provider`. A swap takes at
         least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
+        `ignore_link` overrides the error `named-in-paid-link`; ask the invoice's payee first.
         """
         check_type(str, invoice=invoice, provider=provider)
         check_type(int, optional=True, max_fee_msat=max_fee_msat, amount_msat=amount_msat)
+        check_type(bool, ignore_link=ignore_link)
         way = way_of(via, provider, max_fee_msat)
-        order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
+        order = replace(
+            order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE, ignores_links=ignore_link
+        )
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
             if names_source(invoice, skips_address=True):
@@ -428,6 +434,7 @@ class Wallet(WalletAccess):
                     f"the invoice is for {parsed.amount_msat:_}msat; leave out amount_msat",
                     code="amounts-differ",
                 )
+            check_address_half(command, order)
             if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
                 by_channel = order if order.invoice else channel_order(order, invoice, network, max_fee_msat)
                 if name := paying_wallet(command, by_channel, is_named=True, via=way):

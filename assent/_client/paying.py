@@ -55,6 +55,10 @@ def start_payment(command: PaymentCommand, order: Order) -> Plan:
 def pay_order(command: PaymentCommand, order: Order, *, until_confirmed: bool = True) -> PaymentResult:
     """Start a payment, or follow the one that the order repeats in whichever wallet, while the command waits."""
     command.bill = order
+    if order.links:
+        from assent._client.channels.payments.elsewhere import check_invoice_half
+
+        check_invoice_half(command, order)
     with at_repeated(command, order) as holder:
         return holder.settle(start_payment(holder, order), until_confirmed=until_confirmed)
 

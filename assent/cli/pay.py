@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from assent._client.channels.payments.choosing import Via
+from assent._client.channels.payments.fallback import refusal_of
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payment_state.sources import was_payee_name
@@ -58,6 +59,7 @@ class _Typed:
     queue: bool
     dry_run: bool
     again: bool
+    ignore_link: bool
     key: str | None
     note: str
     replaces: str | None
@@ -71,7 +73,9 @@ class _Typed:
         inputs, kind = _coins_of(self.coins), PaymentKind.SWEEP if self.everything else PaymentKind.PAY
         terms = self.leaf, self.offline, self.again, self.key, self.note, self.replaces
         order = Order(kind, (), fee_of(self.fee, self.within), b"", inputs, *terms)
-        order = replace(order, intent=intending_of(self.intent, signs=self.sign_intent))
+        order = replace(
+            order, intent=intending_of(self.intent, signs=self.sign_intent), ignores_links=self.ignore_link
+        )
         return _waiting(order, self.expires, queue=self.queue)
 
     def read(self, network: Network, labels: Labels) -> PayeeList:
@@ -157,6 +161,11 @@ class _Typed:
     help="Pay again, although a payment with the same payees and amounts was already sent.",
 )
 @click.option(
+    "--ignore-link",
+    is_flag=True,
+    help="Pay an invoice or an offer, although a bitcoin: link that named it was paid. Ask its payee first.",
+)
+@click.option(
     "--key",
     metavar="KEY",
     help="Your own unique name for this payment, such as rent-2027-01. The same key never pays twice.",
@@ -216,7 +225,9 @@ def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, 
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
         is_link = len(order.outputs) == 1 and bool(order.links or order.source)
-        with _as_for_an_address(order, is_link=is_link) if is_link or asked.source else nullcontext():
+        with (
+            _as_for_an_address(command, order, is_link=is_link) if is_link or asked.source else nullcontext()
+        ):
             if is_link and typed.batch is None and not (order.intent or order.life_ms or order.may_queue):
                 asked, order, options = choose_half(command, asked, order, options)
             if asked.payees:
@@ -252,16 +263,17 @@ def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed)
 
 
 @contextmanager
-def _as_for_an_address(order: Order, *, is_link: bool) -> Iterator[None]:
+def _as_for_an_address(command: PaymentCommand, order: Order, *, is_link: bool) -> Iterator[None]:
     """Exit with code 11 if a link or a source was paid by an invoice, since the script did not choose that invoice.
 
-    If it has failed, say how to go on.
+    If it has failed and nobody refused it, say how to go on.
     """
     try:
         yield
     except ClusterError as error:
         payment = error.facts.get("payment")
-        if isinstance(payment, PaymentInfo) and payment.channel and payment.final and payment.reason:
+        has_failed = isinstance(payment, PaymentInfo) and payment.channel and payment.final and payment.reason
+        if has_failed and refusal_of(command.wallet, command.bill or order) is None:
             new_key = " with a new --key" if order.key else ""
             purpose = "to pay the link's address instead" if is_link else "to try a new invoice"
             error.args = (f"{error}; {purpose}, repeat this command{new_key}",)

@@ -285,10 +285,10 @@ class StoredPayment(Struct, frozen=True):
 
 
 class PaymentReply(Struct, frozen=True):
-    """A payment after an instruction."""
+    """A payment after an instruction. `outcome` is null if its invoice was perhaps paid elsewhere."""
 
     payment: PaymentInfo
-    outcome: Outcome
+    outcome: Outcome | None
 
 
 class PaymentList(Struct, frozen=True):

@@ -25,7 +25,7 @@ from assent._client.fees import Fee
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.paging import page_of_payments, payment_with_id, wallet_with_id, wallet_with_key
 from assent._client.payments.replacing import ReplacementPlanner
-from assent._client.payments.results import PaymentInfo, outcome_of
+from assent._client.payments.results import PaymentInfo, known_outcome
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.token_changes import change_payment
 from assent._client.state import SyncedWallet
@@ -402,7 +402,7 @@ def _shown_to(token: TokenRecord, info: PaymentInfo) -> PaymentInfo:
 
 
 def _with_outcome(info: PaymentInfo, token: TokenRecord) -> bodies.PaymentReply:
-    outcome = outcome_of(info, was_broadcast=True)  # no request waits for a broadcast
+    outcome = known_outcome(info, was_broadcast=True)  # no request waits for a broadcast
     return bodies.PaymentReply(_shown_to(token, info), outcome)
 
 

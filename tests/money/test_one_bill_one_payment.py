@@ -130,7 +130,7 @@ def test_a_link_that_went_on_chain_keeps_its_invoice_from_being_paid(purse, invo
     assert purse.queue({"new": invoice})[0].code == PENDING[0]
     assert (purse("pay", link, "--wait", "0s")["txid"], times_paid(purse)) == (txid, (1, 0))
     purse.node.confirm()
-    assert refusal(purse("pay", invoice, fails=4)) == PAID
+    assert refusal(purse("pay", invoice, fails=4)) == ("named-in-paid-link", None)
 
 
 def test_a_link_repeats_the_payment_of_its_bare_address(purse, invoice):

@@ -36,6 +36,7 @@ from taproot import Network, offers, script_to_address
 
 MSAT, AMOUNT = 1000 * SATS, f"{SATS}sat"
 PAID = "already-paid", "already_paid"
+PAIRED = "named-in-paid-link", None
 
 
 class Crash(BaseException):
@@ -248,8 +249,8 @@ def test_only_one_half_of_a_link_is_paid(purse, shop, first):
     link = link_of(offer := shop.offer())
     purse("pay", link, *first, "--key", "tea")
     assert purse("pay", link.upper(), "--wait", "0s", "--key", "tea")["outcome"] == "already_paid"
-    for words in ([link, "--via", "channel"], [offer, AMOUNT]):
-        assert refusal(purse("pay", *words, fails=11)) == PAID
+    assert refusal(purse("pay", link, "--via", "channel", fails=11)) == PAID
+    assert refusal(purse("pay", offer, AMOUNT, fails=4 if first else 11)) == (PAIRED if first else PAID)
     for words in ([link, "--wait", "0s"], [link, *FEE], ADDRESS):
         assert purse("pay", *words, fails=0 if first else 11)["outcome"] == "already_paid"
     assert times_paid(purse) == ((1, 0) if first else (0, 1))
@@ -260,7 +261,7 @@ def test_only_one_half_of_a_link_is_paid(purse, shop, first):
 def test_a_links_invoice_comes_before_its_offer(purse, shop):
     offer, (invoice, preimage) = shop.offer(), purse.cluster.peer_invoice(MSAT)
     assert purse("pay", f"{link_of(offer)}&lightning={invoice}")["preimage"] == preimage.hex()
-    assert refusal(purse("pay", offer, AMOUNT, fails=11)) == PAID
+    assert refusal(purse("pay", offer, AMOUNT, fails=4)) == PAIRED
     assert shop.requests == []
 
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from itertools import chain, islice
+from itertools import chain, islice, takewhile
 
+from assent._client.payment_state import refusals
 from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.links import linked_hashes, paying_address, paying_hash
 from assent._client.payment_state.machine import PaymentState
@@ -16,9 +18,19 @@ from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
 from cluster.protocol.records.payments import PaymentKind
+from taproot import Invoice
 from taproot.invoices import read_invoice
 
-__all__ = ["Earlier", "Match", "earlier_payment", "is_named_retry", "live_here", "retried_elsewhere"]
+__all__ = [
+    "Earlier",
+    "Match",
+    "earlier_payment",
+    "is_named_retry",
+    "live_here",
+    "payments_of_invoice",
+    "refused_payment",
+    "retried_elsewhere",
+]
 
 
 class Match(Enum):
@@ -37,13 +49,17 @@ class Match(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Earlier:
-    """A stored payment of the same bill as an order. `is_here` means that it is in the wallet that got the order."""
+    """A stored payment of the same bill as an order. `is_here` means that it is in the wallet that got the order.
+
+    `is_paired` means that only a link, which is not the order's, connects the two. Anybody can write such a link.
+    """
 
     wallet: str
     is_here: bool
     state: PaymentState
     payment: Payment
     match: Match
+    is_paired: bool = False
 
     @property
     def is_live(self) -> bool:
@@ -78,7 +94,44 @@ def earlier_payment(wallets: AllWallets, order: Order, rivals: Collection[bytes]
         equal = chain(_by_source(wallets, order), _by_payees(wallets, order), _by_other_half(wallets, order))
         # The payee chooses a fetched invoice, so its hash does not tell which bill the user means.
         candidates = chain(equal, candidates) if order.source_name else chain(candidates, equal)
-    return next((each for each in candidates if each.is_live and each.payment.id not in rivals), None)
+    paired = None
+    for earlier in (each for each in candidates if each.is_live and each.payment.id not in rivals):
+        if not earlier.is_paired:
+            return earlier
+        paired = paired or earlier
+    return None if order.ignores_links else paired
+
+
+def payments_of_invoice(wallets: AllWallets, invoice: Invoice) -> Iterator[Earlier]:
+    """Yield all payments of an invoice or of a link that has it, also those that have failed."""
+    return _by_hash(wallets, invoice.payment_hash, set())
+
+
+def refused_payment(wallets: AllWallets, order: Order) -> Earlier | None:
+    """Return the newest refused payment of an order's invoice, source or link, under any key, or None.
+
+    A source or an address is paid many times, so there a refusal counts until an equal payment is made.
+    """
+    addresses = [output_of(link.script, link.sats) for link in order.links]
+    if order.source is not None and order.source.script:
+        addresses.append(output_of(order.source.script, -(-order.source.msat // 1000)))
+    series = []
+    for name, ledger in wallets:
+        ids: list[Iterable[bytes]] = [paying_address(ledger.book, output) for output in addresses]
+        ids += (ledger.index.equal(fingerprint(PaymentKind.PAY, [output])) for output in addresses)
+        ids += [] if order.source is None else [paying_source(ledger.book, order.source)]
+        series += [_loaded(wallets, name, newest_first, Match.PAYEES) for newest_first in ids]
+    equal = heapq.merge(*series, key=_created_ms, reverse=True)
+    unpaid = [*takewhile(_is_unpaid, equal), *filter(_is_unpaid, _by_invoice(wallets, order))]
+    return max((each for each in unpaid if refusals.was_refused(each.payment)), key=_created_ms, default=None)
+
+
+def _created_ms(earlier: Earlier) -> int:
+    return earlier.payment.record.at_ms
+
+
+def _is_unpaid(earlier: Earlier) -> bool:
+    return not earlier.state.has_paid(earlier.payment)
 
 
 def live_here(wallets: AllWallets, order: Order) -> Earlier | None:
@@ -141,7 +194,11 @@ def _is_other_half(wallets: AllWallets, keyed: Earlier, order: Order) -> bool:
 
 def _by_invoice(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
     for invoice in order.invoices:
-        yield from _by_hash(wallets, invoice.payment_hash, set())
+        scripts = {link.script for link in order.links if link.invoice.payment_hash == invoice.payment_hash}
+        for earlier in payments_of_invoice(wallets, invoice):
+            record = earlier.payment.record
+            is_same_link = any(output.script in scripts for output in record.outputs)
+            yield replace(earlier, is_paired=record.kind is not PaymentKind.INVOICE and not is_same_link)
 
 
 def _by_hash(wallets: AllWallets, payment_hash: bytes, seen: set[bytes]) -> Iterator[Earlier]:
@@ -195,8 +252,9 @@ def _by_source(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
         return
     live = list[Earlier]()
     for name, ledger in wallets:
-        equal = _loaded(wallets, name, paying_source(ledger.book, order.source), Match.PAYEES)
-        live += islice((each for each in equal if each.is_live), 1)
+        loaded = _loaded(wallets, name, paying_source(ledger.book, order.source), Match.PAYEES)
+        equal = (replace(each, is_paired=_only_names_source(each.payment, order)) for each in loaded)
+        live += islice((e for e in equal if e.is_live and not (e.is_paired and order.ignores_links)), 1)
     if (newest := max(live, key=lambda each: each.payment.record.at_ms, default=None)) is None:
         return
     if (channel := newest.payment.channel) is None:
@@ -208,6 +266,12 @@ def _by_source(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
             is_meant |= wallets[newest.wallet].swaps.is_awaited(read_invoice(channel.order.invoice))
     if is_meant:
         yield newest
+
+
+def _only_names_source(payment: Payment, order: Order) -> bool:
+    """Return True if a payment went to another part of a link with the source, and the order is not for that link."""
+    stored = source_of(payment.record)
+    return bool(stored and order.source and not stored.name and stored.script != order.source.script)
 
 
 def _by_payees(wallets: AllWallets, order: Order) -> Iterator[Earlier]:

@@ -20,7 +20,7 @@ from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientF
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.requesting import collect_signatures
-from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult, outcome_of, payment_info
+from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult, known_outcome, payment_info
 from assent._client.payments.screening import screen_plan
 from assent._client.payments.standing import consequence
 from assent._client.payments.starting import PaymentPlanner
@@ -98,7 +98,7 @@ class PaymentCommand:
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif info is not None:
-                outcome = outcome_of(info, was_broadcast=self._was_broadcast is not False)
+                outcome = known_outcome(info, was_broadcast=self._was_broadcast is not False)
             else:
                 outcome = None
                 if not needs_payment and "outcome" not in error.facts:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
-from assent._client.payments.wording import explain_stage, explain_stop, shown_txid
+from assent._client.payment_state.refusals import is_perhaps_paid
+from assent._client.payments.wording import PERHAPS_PAID, explain_stage, explain_stop, shown_txid
 from cluster.admin.dates import local_date
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
 from cluster.protocol.records.payments import StopReason, StopRecord
@@ -16,6 +17,8 @@ __all__ = [
     "frozen_coin_advice",
     "in_other_wallet",
     "key_reused",
+    "perhaps_paid",
+    "refused_before",
     "stop_error",
     "trouble_error",
 ]
@@ -44,7 +47,7 @@ def key_reused(payment: Payment, wallet: str = "") -> UsageError:
     where = f" of wallet {wallet}" if wallet else ""
     return UsageError(
         f"the key {shown(payment.record.key, 128)} belongs to payment {payment.short_id}{where}, which has other "
-        "payees or amounts; give each payment its own key",
+        "payees or amounts; if this is another bill, give it its own key",
         code="key-reused",
     )
 
@@ -81,9 +84,26 @@ def stop_error(stop: StopRecord, consequence: str) -> ClusterError:
             return PeerError(text, code="swap-refunded")
 
 
+def perhaps_paid(refusal: str) -> ClusterError:
+    """Return the error for an invoice that nodes refuse to pay twice. It has no outcome."""
+    error = Refused(f"{refusal}; {PERHAPS_PAID}", code="perhaps-paid")
+    error.facts = {"outcome": None}
+    return error
+
+
+def refused_before(refused: Payment, obstacle: str) -> ClusterError:
+    """Return the error for a bill that cannot go the way of its `refused` payment now, and must not go another."""
+    return Refused(
+        f"{obstacle}; payment {refused.short_id} of this bill was refused or given up, so no other way is tried",
+        code="refused-before",
+    )
+
+
 def channel_failure(payment: Payment) -> ClusterError:
     """Return the error for a payment through channels that can no longer succeed."""
     stop, result = payment.stop, None if payment.channel is None else payment.channel.result
+    if stop is not None and is_perhaps_paid(payment):
+        return perhaps_paid(explain_stop(stop))
     if stop is not None and stop.reason is not StopReason.REJECTED:
         return stop_error(stop, "nothing was paid")
     text = "it has failed" if stop is None else explain_stop(stop)

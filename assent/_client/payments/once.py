@@ -5,22 +5,30 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from assent._client.payment_state import refusals
 from assent._client.payment_state.loop_outs import loop_with_hash
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, InvoiceStage, Status
 from assent._client.payments import bills
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.bills import Earlier, Match
-from assent._client.payments.errors import already_paid, frozen_coin_advice, key_reused
+from assent._client.payments.errors import (
+    already_paid,
+    frozen_coin_advice,
+    key_reused,
+    perhaps_paid,
+    refused_before,
+)
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat, check_hides_no_id, find_repeat, was_broadcast
 from assent._client.payments.results import Outcome, stored_info
+from assent._client.payments.wording import describe
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
 from cluster.io.walletdb.states import SwapState
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import Origin, PaymentKind
 from taproot import Invoice
 
-__all__ = ["check_unpaid", "checked_repeat", "other_way"]
+__all__ = ["check_not_in_doubt", "check_unpaid", "checked_repeat", "other_way"]
 
 
 def checked_repeat(
@@ -61,10 +69,30 @@ def check_unpaid(wallets: AllWallets, order: Order, replaced_id: bytes = b"") ->
         raise _refusal(wallets, earlier, order)
     if order.key is not None:
         check_hides_no_id(wallets, order.key)
+    _check_retry_keeps_way(wallets, order)
     for invoice in order.invoices:
         _check_no_swap(wallets, order, invoice)
+        if order.kind is not PaymentKind.INVOICE:  # the nodes do not see the invoice beside an address
+            check_not_in_doubt(wallets, invoice)
         if any(loop_with_hash(ledger.book, invoice.payment_hash) for _, ledger in wallets):
             raise _used_hash()  # its preimage may be public, so that any node on the route could take the money
+
+
+def check_not_in_doubt(wallets: AllWallets, invoice: Invoice) -> None:
+    """Raise Refused if nodes have refused a payment of an invoice as its second."""
+    for earlier in bills.payments_of_invoice(wallets, invoice):
+        if refusals.is_perhaps_paid(earlier.payment):
+            raise perhaps_paid(f"the nodes refused payment {earlier.payment.short_id} of this invoice")
+
+
+def _check_retry_keeps_way(wallets: AllWallets, order: Order) -> None:
+    """Raise Refused if `replaces` alone would turn a refused payment through channels into a transaction."""
+    if order.replaces is None or order.fee.rate_kvb or not (order.invoices or order.source):
+        return
+    name, payment_id = wallets.named(order.replaces)
+    retried = wallets[name].index.load(payment_id)
+    if retried is not None and retried.channel is not None and refusals.was_refused(retried):
+        raise refused_before(retried, "a retry through a channel needs a new key, and replaces no payment")
 
 
 def _rivals(wallets: AllWallets, order: Order, replaced_id: bytes) -> set[bytes]:
@@ -100,12 +128,28 @@ def _refusal(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterErro
         return key_reused(payment, earlier.wallet)
     if earlier.match is Match.INVOICE and order.source_name:
         return _used_hash()
+    if earlier.is_paired and (state.has_paid(payment) or earlier.match is Match.PAYEES):
+        return _for_order(_paired(wallets, earlier, order), order)
     has_invoice = earlier.match is Match.INVOICE or PaymentKind.INVOICE in (order.kind, payment.record.kind)
     if not earlier.is_live or (has_invoice and earlier.match is not Match.PAYEES):
         is_barred = wallets[earlier.wallet].refused.bar_retry(state, payment)
         return _for_order(other_way(earlier, needs_frozen_coin=is_barred), order)
     error, outcome = _same_payees(earlier)
     error.facts = {"payment": stored_info(wallets[earlier.wallet], state, payment), "outcome": outcome}
+    return error
+
+
+def _paired(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterError:
+    payment, network = earlier.payment, wallets[earlier.wallet].book.wallet.network
+    # A token may be limited to another wallet.
+    paid = "" if order.origin is Origin.TOKEN else f" ({describe(payment, network)})"
+    error = Refused(
+        f"payment {payment.short_id} of wallet {earlier.wallet}{paid} is for a link that also named this "
+        f"{'payee' if order.source_name else 'invoice'}, but anybody can write such a link; nothing was paid now, "
+        "so ask the payee whether that payment was to them",
+        code="named-in-paid-link",
+    )
+    error.facts = {"outcome": None, "link_payment": payment.id.hex()}
     return error
 
 

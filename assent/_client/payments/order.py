@@ -79,6 +79,7 @@ class Order:
         front_end: `dashboard` or `python`, if that and not a terminal asks on this device.
         source: the offer, Lightning address or LNURL that the order pays, or that its only link also names.
         is_key_random: the key only names one confirmation, so an equal payment to the source is still a repeat.
+        ignores_links: pay the invoice or the source, although another part of a link that named it was paid.
     """
 
     kind: PaymentKind
@@ -107,6 +108,7 @@ class Order:
     front_end: str = ""
     source: SourceBill | None = None
     is_key_random: bool = False
+    ignores_links: bool = False
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".

@@ -13,11 +13,13 @@ from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
+from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.sources import source_name
 from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
     NEEDS_INTENT,
+    PERHAPS_PAID,
     RULED_OUT,
     describe,
     explain_channel,
@@ -43,6 +45,7 @@ __all__ = [
     "OutputInfo",
     "PaymentInfo",
     "PaymentResult",
+    "known_outcome",
     "outcome_of",
     "payment_info",
     "payment_result",
@@ -116,6 +119,7 @@ class PaymentInfo(Struct, frozen=True):
             its HTLCs are on their way and `confirmed` once `invoice` has the preimage.
         front_end: `dashboard` or `python` if `origin` is `terminal` and that asked; otherwise empty.
         source: the Lightning address, the host of the LNURL or the `offer:ID` that was asked for the invoice.
+        perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere, as by another client.
     """
 
     id: str
@@ -147,6 +151,7 @@ class PaymentInfo(Struct, frozen=True):
     channel: ChannelPayment | None = None
     front_end: str = ""
     source: str | None = None
+    perhaps_paid: bool = False
 
 
 class PaymentResult(Struct, frozen=True):
@@ -173,6 +178,12 @@ def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
             return Outcome.PENDING
         return Outcome.ALREADY_PAID if was_broadcast else Outcome.PAID
     return Outcome.PENDING if status in HOLDING else Outcome.NOT_PAID
+
+
+def known_outcome(info: PaymentInfo, *, was_broadcast: bool) -> Outcome | None:
+    """Act as `outcome_of`, but return None for a stopped payment whose invoice was perhaps paid elsewhere."""
+    outcome = outcome_of(info, was_broadcast=was_broadcast)
+    return None if info.perhaps_paid and outcome is Outcome.NOT_PAID else outcome
 
 
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
@@ -210,7 +221,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         kind=record.kind,
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
-        explanation=explanation,
+        explanation=_with_doubt(payment, explanation),
+        perhaps_paid=is_perhaps_paid(payment),
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
@@ -236,6 +248,10 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     )
 
 
+def _with_doubt(payment: Payment, explanation: str) -> str:
+    return f"{PERHAPS_PAID}; {explanation}" if is_perhaps_paid(payment) else explanation
+
+
 def _is_ruled_out(state: PaymentState, payment: Payment) -> bool:
     """Return True if only a reorganisation could let a payment be mined, and it is not final yet."""
     rivals = [state.graph.rivals(attempt.txid) for attempt in payment.paying]
@@ -252,7 +268,8 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         kind=record.kind,
         status=state.status(payment),
         reason=None if stop is None else stop.reason,
-        explanation=explain_channel(channel, stop),
+        explanation=_with_doubt(payment, explain_channel(channel, stop)),
+        perhaps_paid=is_perhaps_paid(payment),
         final=state.is_final(payment),
         confirmations=0,
         txid=None,

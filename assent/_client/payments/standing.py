@@ -6,9 +6,10 @@ from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.duplicates import paid_for, reported_stop
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
+from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
-from assent._client.payments.errors import already_paid, channel_failure, stop_error
-from assent._client.payments.wording import NEEDS_INTENT, explain_channel, explain_queued
+from assent._client.payments.errors import already_paid, channel_failure, perhaps_paid, stop_error
+from assent._client.payments.wording import NEEDS_INTENT, explain_channel, explain_queued, explain_stop
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.protocol.records.payments import Role, StopReason
 
@@ -36,6 +37,8 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         # A reorganisation may have undone the payment that made this one a duplicate.
         if stop.reason is StopReason.DUPLICATE and (paid := paid_for(state, payment)) is not None:
             raise already_paid(state, paid, "this retry was dropped")
+        if is_perhaps_paid(payment):
+            raise perhaps_paid(explain_stop(stop))
         error = stop_error(stop, consequence(state, payment))
         if payment.record.key and _needs_a_new_key(payment, stop.reason):
             error.facts = {**error.facts, "retry_replaces": payment.short_id}

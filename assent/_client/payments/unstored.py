@@ -10,7 +10,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import HOLDING
 from assent._client.payments import bills
 from assent._client.payments.all_wallets import all_wallets
-from assent._client.payments.once import check_unpaid
+from assent._client.payments.once import check_not_in_doubt, check_unpaid
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentInfo, stored_info
 from cluster.errors import ClusterError
@@ -53,7 +53,9 @@ def unstored_outcome(
                 return None, None
             if order is None:
                 return None, Outcome.NOT_PAID
-            check_unpaid(wallets, order)
+            check_unpaid(wallets, replace(order, ignores_links=False))
+            for invoice in order.invoices:
+                check_not_in_doubt(wallets, invoice)
             if (earlier := bills.live_here(wallets, order)) is not None:
                 info = stored_info(ledger, earlier.state, earlier.payment)
                 return info, Outcome.PENDING if info.status in HOLDING else None

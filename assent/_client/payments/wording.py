@@ -17,6 +17,7 @@ from taproot.spend import offer_of
 
 __all__ = [
     "NEEDS_INTENT",
+    "PERHAPS_PAID",
     "RULED_OUT",
     "cancel_advice",
     "describe",
@@ -59,6 +60,8 @@ _STAGES = {
 NEEDS_INTENT = (
     "its coins were replaced, and a new transaction needs a new intent; repeat the payment with one"
 )
+
+PERHAPS_PAID = "the invoice was perhaps paid elsewhere, so ask the payee before you pay this bill in any way"
 
 RULED_OUT = "a confirmed transaction has spent its coins"
 """Ends the explanation of a stopped payment that is not final yet. Terminals and the phone's page look for it."""

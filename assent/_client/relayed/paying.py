@@ -165,6 +165,8 @@ class RelayedCommand:
             info = None if self.payment is None else info_of(self.payment)
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
+            elif error.code == "perhaps-paid":
+                outcome = None
             elif self.may_be_stored and error.code in ("awaiting-receipt", "malformed-reply"):
                 outcome = Outcome.PENDING  # whatever the first device claims
             elif info is not None:

@@ -16,6 +16,7 @@ from assent._client.channels.payments.choosing import (
     prefers_invoice,
     quote,
 )
+from assent._client.channels.payments.elsewhere import check_address_half
 from assent._client.channels.payments.orders import channel_order
 from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
@@ -117,6 +118,7 @@ def pay_over_lightning(
         order = sourced_order(
             command, order, asked.source, asked.msat, is_named=is_named, via=via, max_fee_msat=cap_msat
         )
+    check_address_half(command, order)
     if via is Via.CHANNEL or (via is None and has_channel_wallet(command.wallet)):
         ordered = order if order.invoice else channel_order(order, asked.invoice, network, cap_msat)
         with _noting_blinded(ordered):

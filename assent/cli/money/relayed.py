@@ -135,10 +135,11 @@ def _check_options(service: ServiceConnection, order: Order, *, has_route: bool)
         or order.intent
         or order.life_ms
         or order.may_queue
+        or order.ignores_links
     ):
         raise ConfigError(
-            "--via channel, --max-fee, --provider, --coins, --leaf, --offline, --expires, --queue "
-            "and intents need the wallet's client; "
+            "--via channel, --max-fee, --provider, --coins, --leaf, --offline, --expires, --queue, "
+            "--ignore-link and intents need the wallet's client; "
             f"run this command on {client_device(service.node.datadir)}",
             code="wrong-role",
         )

@@ -126,6 +126,8 @@ def _remember(ledger: Ledger, key: str) -> bool:
 def _refusal(error: ClusterError) -> tuple[str, str]:
     if error.code.startswith("invoice-already-"):  # its text describes somebody else's payment
         return "PAYMENT_FAILED", "this invoice is paid or being paid, but not by this connection"
+    if error.code == "named-in-paid-link":
+        return "PAYMENT_FAILED", "a link that named this invoice was paid on chain; ask the wallet's owner"
     if failure_of(error).event is not None:
         raise error
     return _CODES.get(error.code, "PAYMENT_FAILED"), str(error)  # LNbits takes OTHER as pending

@@ -142,14 +142,14 @@ def test_a_link_that_needed_a_frozen_coin_is_paid_as_the_errors_advise(history):
 @pytest.mark.parametrize(
     "keys", [[(), ()], [("--key", "first"), ("--key", "second")]], ids=["no key", "keys"]
 )
-def test_a_link_that_the_channel_wallet_has_refused_goes_on_chain_next(history, keys):
+def test_a_link_that_the_channel_wallet_has_refused_goes_on_chain_only_by_choice(history, keys):
     history.fund()
     link, invoice, _ = a_link(history)
     for name in history.cluster.node_names:
         history.cluster.answer(name, Freeze(history.cluster.wallets[CHANNELS].wallet_id))
     first, second = (history._type("pay", link, *key, *NOW) for key in keys)
-    assert first["outcome"] == "not_paid" and "the link's address" in first["error"]["text"]
-    assert (second["outcome"], len(history.bitcoin.mempool)) == ("paid", 1)
+    assert (first["outcome"], second["outcome"], len(history.bitcoin.mempool)) == ("not_paid", "not_paid", 0)
+    assert (history._type("pay", link, *FEE)["outcome"], len(history.bitcoin.mempool)) == ("paid", 1)
     assert history._type("pay", invoice, *NOW)["error"]["code"] == "invoice-already-funded"
 
 

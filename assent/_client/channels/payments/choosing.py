@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from assent._client.channels.overview import channel_wallet_ids
 from assent._client.channels.payments.events import AddressChosen, SwapOffered
+from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.intake import (
     check_channel_wallet,
     check_not_expired,
@@ -20,7 +21,7 @@ from assent._client.channels.payments.intake import (
 )
 from assent._client.channels.payments.orders import channel_order
 from assent._client.payments.all_wallets import all_wallets
-from assent._client.payments.bills import Match
+from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.once import check_unpaid
@@ -42,6 +43,7 @@ __all__ = [
     "paying_wallet",
     "prefers_invoice",
     "quote",
+    "way_taken",
 ]
 
 
@@ -72,7 +74,8 @@ def quote(command: PaymentCommand, order: Order) -> ChannelQuote:
         if (repeated := repeated_payment(wallets, order)) is not None:
             command.payment_id = repeated.payment.id
         check_unpaid(wallets, order)
-    return _quote(command.unlock(), command.wallet.known.wallet, order)
+    with guarding_fallback(command, order):
+        return _quote(command.unlock(), command.wallet.known.wallet, order)
 
 
 def has_channel_wallet(wallet: SyncedWallet) -> bool:
@@ -95,6 +98,7 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     `is_named` means that the user has chosen that wallet, so that no other may pay. Without `via`, a repeat goes the
     way of its payment, and a new payment through channels if their host has a route. If it has none, the reason is
     reported and a swap is chosen; or it is raised, if the wallet has no swap provider or the order caps the fee.
+    A bill that was refused goes the same way again.
     """
     if via is Via.SWAP:
         return None
@@ -112,9 +116,22 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     if earlier is not None or invoice_of(order).expires_s <= time.time():
         with all_wallets(wallet.ledger) as wallets:  # what is known of an invoice comes before its expiry
             check_unpaid(wallets, order)
+    with guarding_fallback(command, order):
+        return _new_payer(command, order, names, must_use_channel=must_use_channel)
+
+
+def _new_payer(
+    command: PaymentCommand, order: Order, names: dict[str, Wallet], *, must_use_channel: bool
+) -> str | None:
+    wallet = command.wallet
+    if (refused := refusal_of(wallet, order)) is not None:
+        if way_taken(refused) is Via.CHANNEL and refused.wallet in names:
+            return refused.wallet
+        if way_taken(refused) is Via.SWAP and not must_use_channel:
+            return None
     if must_use_channel and len(names) == 1:
         return next(iter(names))
-    is_only_way = must_use_channel or not wallet.swaps.last_provider()
+    is_only_way = must_use_channel or refused is not None or not wallet.swaps.last_provider()
     able, reason = first_able(command, order, names.values(), is_only_way=is_only_way)
     if reason is not None and is_only_way:
         raise reason
@@ -123,21 +140,34 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     return able
 
 
+def way_taken(earlier: Earlier) -> Via | None:
+    """Return how a payment went over Lightning, or None if it went to an address."""
+    if earlier.payment.channel is not None:
+        return Via.CHANNEL
+    return Via.SWAP if earlier.payment.record.kind is PaymentKind.INVOICE else None
+
+
 def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) -> Via | None:
     """Return the way to pay the invoice of the one link that an order pays, or None to pay its address.
 
     A repeat goes the way of its payment. A new payment goes through channels if they can pay the same amount, have
-    not failed at it before, and if the order has no option for a transaction.
+    not failed at it before, and if the order has no option for a transaction. Without one, a bill that was
+    refused goes the same way again.
     """
     if order.kind is not PaymentKind.PAY or len(order.outputs) != 1 or not order.links:
         return None
     wallet, [link] = command.wallet, order.links
-    is_plain = not (order.again or order.leaf or order.offline or order.coins or order.replaces)
-    if not is_plain or link.sats != link.invoice.amount_sats:
+    if not order.is_plain or link.sats != link.invoice.amount_sats:
         return None
     by_channel = channel_order(order, link.invoice.text, wallet.book.wallet.network)
     names = channel_wallets(wallet, is_named=is_named)
-    if (earlier := synced_earlier(wallet, by_channel)) is not None:
+    earlier = synced_earlier(wallet, by_channel)
+    is_new = earlier is None or not (earlier.stands or earlier.match is Match.KEY)
+    if is_new and not order.fee.rate_kvb and (refused := refusal_of(wallet, by_channel)) is not None:
+        return way_taken(refused)
+    if order.again or order.replaces:
+        return None
+    if earlier is not None:
         if earlier.payment.channel is not None:
             return Via.CHANNEL if earlier.wallet in names else None
         is_swap = earlier.payment.record.kind is PaymentKind.INVOICE

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from assent._client.channels.payments.events import ChannelPaymentPlanned
+from assent._client.channels.payments.fallback import guarding_fallback
 from assent._client.channels.payments.intake import (
     channel_records,
     check_channel_wallet,
@@ -34,7 +35,8 @@ def pay_by_channel(command: PaymentCommand, order: Order) -> PaymentResult:
         Waiting: the payment can still succeed; call again to follow it.
         ClusterError: with any other class, this call has paid nothing, and has started nothing that still can.
     """
-    result = _pay(command, order)
+    with guarding_fallback(command, order):
+        result = _pay(command, order)
     if order.source_name and order.key is None:
         command.wallet.swaps.store_awaited(invoice_of(order), is_awaited=False)
     return result

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import ClassVar
 
@@ -25,7 +26,7 @@ from assent._client.payments.wording import explain_channel
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
 from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting
-from cluster.features.channels.protocol.payments import AskQuote, Quote
+from cluster.features.channels.protocol.payments import AskQuote, News, Quote
 from cluster.protocol.records.payments import Role
 from taproot import Invoice
 
@@ -124,9 +125,11 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
     since: dict[object, float] = {}
     explained: set[object] = set()
     end_s, absence = time.monotonic() + command.channel_wait_s(), None
+    has_heard = False
     while True:
-        driver.step(line.take())
+        driver.step(arrived := line.take())
         state, payment = _load(command.wallet, plan)
+        has_heard |= _has_news(payment, arrived)
         if state.is_final(payment):
             return True
         status, now_s = state.status(payment), time.monotonic()
@@ -141,7 +144,9 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
             command.wallet.progress(StillPending(payment.short_id, reason))
         if status is Status.QUEUED and driver.obstacle is not None and now_s >= command.deadline:
             raise _pending(command, payment, driver.obstacle)
-        if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
+        if _is_over(
+            payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline, has_heard=has_heard
+        ):
             return False
         if not command.wait_s and stage == (Status.AWAITING_APPROVAL, "") and line.fresh:
             # As for a transaction, not waiting still includes the members' first verdicts.
@@ -186,7 +191,12 @@ def _held_by_provider(wallet: SyncedWallet, payment: Payment) -> str:
     return "is given up; the provider can hold the amount for a day or more; see `assent channel loop-outs`"
 
 
-def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool) -> bool:
+def _has_news(payment: Payment, arrived: Sequence[News]) -> bool:
+    request_id = b"" if payment.channel is None else payment.channel.open_request_id
+    return any(account.id == request_id for news in arrived for account in news.payments)
+
+
+def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool, has_heard: bool) -> bool:
     channel = payment.channel
     assert channel is not None
     if channel.preimage or channel.is_unproven:
@@ -195,7 +205,9 @@ def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool)
         is_awaited = not channel.verdicts or any(
             v.reach == "online" and not v.decision for v in channel.verdicts
         )
-        return is_late and (not is_awaited or unchanged_s >= _VERDICTS_S)
+        # The stored account may be days old, and a trouble means that the host is ending the payment.
+        is_current = has_heard and not channel.trouble and not is_awaited
+        return is_late and (is_current or unchanged_s >= _VERDICTS_S)
     return False
 
 

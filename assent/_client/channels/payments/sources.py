@@ -12,8 +12,9 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from assent._client.channels.payments.choosing import Via, channel_wallets, first_able
+from assent._client.channels.payments.choosing import Via, channel_wallets, first_able, way_taken
 from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
+from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.held_programs import forgotten_source, is_held
 from assent._client.payment_state.ledger import Ledger
@@ -73,7 +74,8 @@ def sourced_order(
     if not is_meant and is_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
         raise forgotten_source()
     hosts = channel_wallets(wallet, is_named=is_named, is_needed=bool(source.offer) or via is Via.CHANNEL)
-    invoice = _fetch(command, source, bill, list(hosts.values()))
+    with guarding_fallback(command, bill):
+        invoice = _fetch(command, source, bill, list(hosts.values()))
     fetched = with_fetched(bill, source, invoice)
     if (repeated := repeated_order(wallet, fetched)) is not None:
         return repeated
@@ -119,7 +121,7 @@ def repeated_order(wallet: SyncedWallet, bill: Order) -> Order | None:
 
 def _followed_invoice(ledger: Ledger, earlier: Earlier) -> Invoice | None:
     payment = earlier.payment
-    if earlier.match not in (Match.KEY, Match.PAYEES):
+    if earlier.match not in (Match.KEY, Match.PAYEES) or earlier.is_paired:
         return None
     is_late = earlier.match is Match.PAYEES and earlier.state.stage(payment) is InvoiceStage.PAID
     if payment.channel is not None:
@@ -200,6 +202,11 @@ def preferred_offer(command: PaymentCommand, order: Order, source: Source, *, is
         return None
     if (earlier := synced_earlier(wallet, bill)) is not None:
         return repeated_order(wallet, bill) if source_name(earlier.payment.record) else None
+    if not order.fee.rate_kvb and (refused := refusal_of(wallet, bill)) is not None:
+        if source_name(refused.payment.record) is None and (order.links or way_taken(refused) is None):
+            return None
+        via = None if refused.payment.channel is None else Via.CHANNEL
+        return sourced_order(command, order, source, half.msat, is_named=is_named, via=via)
     hosts = channel_wallets(wallet, is_named=is_named)
     if source.offer is None or order.links or order.again or order.fee.rate_kvb or not hosts:
         return None

@@ -214,4 +214,6 @@ class Payments:
 
 def _refusal(codes: tuple[str, ...]) -> Refusal:
     """Return a refusal with a verdict's codes. Its reasons stay at the node, since they would reveal the policy."""
-    return Refusal(codes[0], f"the policy refuses the payment: {', '.join(codes[:4])}")
+    # The client learns only one tag, and must not take a paid invoice for one that is merely over the budget.
+    tag = tags.INVOICE_TWICE if tags.INVOICE_TWICE in codes else codes[0]
+    return Refusal(tag, f"the policy refuses the payment: {', '.join(codes[:4])}")

@@ -21,7 +21,7 @@ from cluster.protocol.messages.closing import WITHDRAWN
 from lightning.log.certificates import check_payment_verdict
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
-from policy.judging.channel_tags import FROZEN
+from policy.judging.channel_tags import FROZEN, INVOICE_TWICE
 
 MAX_UNDECIDED_EACH = 3 * MAX_UNDECIDED // 4
 """The most payments of one client that wait for people, so that another client's can too."""
@@ -97,7 +97,7 @@ class Judging:
         names = [self._wallet.members.name(i) for i, key in enumerate(group.members) if key in refusals]
         codes = sorted({code for codes in refusals.values() for code in codes})
         reason = f"{', '.join(names) or 'the members'} refused the payment ({', '.join(codes) or code})"
-        return trouble(PayTrouble.REFUSED, reason)
+        return trouble(INVOICE_TWICE if INVOICE_TWICE in codes else PayTrouble.REFUSED, reason)
 
     def _ask(self, asked: Sequence[tuple[Pending, AskPayment]]) -> Job[object]:
         group = self._wallet.group
@@ -131,7 +131,7 @@ class Judging:
             pending.verdicts = verdicts
             self._approve(pending)
         elif len(refusals) > group.n - group.w:
-            self._ledger.stop(pending, self._commonest(refusals))
+            self._ledger.stop(pending, self._main_refusal(refusals))
         elif pending.progress is Progress.UNDECIDED:
             pending.refusers.update(group.members[member] for member in answers.refused)
             pending.pause(wallet.context.now_ms)
@@ -143,8 +143,9 @@ class Judging:
             if wallet.context.now_ms >= pending.until_ms:
                 self._ledger.stop(pending, pending.trouble)
 
-    def _commonest(self, refusals: Mapping[int, Refused]) -> Refused:
-        ((tag, _),) = Counter(refused.tag for refused in refusals.values()).most_common(1)
+    def _main_refusal(self, refusals: Mapping[int, Refused]) -> Refused:
+        tags = Counter(refused.tag for refused in refusals.values())
+        tag = INVOICE_TWICE if INVOICE_TWICE in tags else tags.most_common(1)[0][0]
         members = sorted(member for member, refused in refusals.items() if refused.tag == tag)
         names = ", ".join(map(self._wallet.members.name, members))
         advice = f"; `assent policy explain {tag}` says what to do" if tag.startswith("policy-") else ""
