@@ -1,30 +1,41 @@
-"""Ask the coordinators what a wallet's other clients are paying, and verify their answers."""
+"""Ask the coordinators for a wallet's open and recently signed requests, and verify their answers."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from assent.events import Event, Level
 from cluster.devices.activity import ActivitySearch, ListedRequest, read_activity
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.clock import system_clock
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.requests.payment_orders import is_order
+from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
 if TYPE_CHECKING:
     from assent._client.session import ClientSession
+    from assent._client.state import SyncedWallet
     from cluster.process.device_connection import ClientConnection
 
-__all__ = ["OtherClientsUnknown", "WalletActivity", "fetch_activity"]
+__all__ = [
+    "OtherClientsUnknown",
+    "WalletActivity",
+    "fetch_activity",
+    "fetch_own_requests",
+    "scanned_wallet",
+    "verified",
+]
 
 _WAIT_S = 3.0
 """How long each page of the list is awaited."""
 
 _OTHERS_WAIT_S = 0.5
-"""How long the remaining coordinators are awaited once one has sent its whole list."""
+"""How long each page of the remaining coordinators is awaited once one has sent its whole list."""
 
 
 class OtherClientsUnknown(Event, frozen=True):
@@ -46,10 +57,14 @@ class OtherClientsUnknown(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class WalletActivity:
-    """The other clients' open and recently signed requests. `is_complete` is True if a coordinator claims that."""
+    """Open and recently signed requests.
+
+    `is_complete` is True if a coordinator claims that, and `silent` names those that did not send their whole list.
+    """
 
     requests: tuple[ListedRequest, ...]
     is_complete: bool
+    silent: tuple[str, ...] = ()
 
 
 def fetch_activity(
@@ -76,16 +91,65 @@ def fetch_activity(
         entry for entry in search.entries if entry.final is None or not is_mined(entry.final.transaction)
     ]
     return WalletActivity(
-        tuple(read_activity(entries, wallet, roster, system_clock().wall_ms)), bool(search.complete)
+        verified(entries, wallet, roster, {}), bool(search.complete), _silent(roster, search.complete)
     )
 
 
-def _wait(connection: ClientConnection, search: ActivitySearch) -> None:
-    def is_over() -> bool:
-        return bool(search.complete) or not search.awaited
+def fetch_own_requests(
+    client: ClientSession, wallet: Wallet, is_lost: Callable[[bytes], bool]
+) -> WalletActivity:
+    """Return the verified on-chain requests that the coordinators list as this client's, if their ids are `is_lost`.
 
-    listed = 0
-    while not connection.wait(is_over, _WAIT_S) and len(search.entries) > listed:
-        listed = len(search.entries)
+    A coordinator of release 14 is not asked, and does not count as silent.
+    """
+    roster, search = client.party.need_roster(), None
+    with suppress(AuthenticationError, PeerError), client.line() as connection:
+        search, step = connection.client.look_for_own_requests(
+            wallet.wallet_id, is_lost, system_clock(), os.urandom(32)
+        )
+        connection.send(step)
+        _wait(connection, search)
+    if search is None:
+        return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
+    requests = verified(search.entries, wallet, roster, search.seen_ms)
+    return WalletActivity(
+        tuple(request for request in requests if not is_order(request.subject.psbt)),
+        bool(search.complete),
+        _silent(roster, search.complete | search.too_old),
+    )
+
+
+def scanned_wallet(wallet: SyncedWallet) -> Wallet:
+    """Return a wallet with the addresses that blocks have used, which may be far beyond those in the client's log."""
+    return wallet.known.wallet.with_used(wallet.book.next_index(0), wallet.book.next_index(1))
+
+
+def verified(
+    entries: Iterable[ActivityEntry], wallet: Wallet, roster: Roster, seen_ms: Mapping[bytes, int]
+) -> tuple[ListedRequest, ...]:
+    """Return the valid requests among `entries`. No time from `seen_ms` is taken beyond now, or the signed expiry."""
+    now_ms = system_clock().wall_ms
+    return tuple(
+        replace(
+            request,
+            seen_ms=min(seen_ms.get(request.subject.request_id, now_ms), request.expires_at_ms, now_ms),
+        )
+        for request in read_activity(entries, wallet, roster, now_ms)
+    )
+
+
+def _silent(roster: Roster, answered: Collection[bytes]) -> tuple[str, ...]:
+    return tuple(entry.name for entry in roster.coordinators if entry.identity not in answered)
+
+
+def _wait(connection: ClientConnection, search: ActivitySearch) -> None:
+    """Wait for every coordinator, for as long as pages keep arriving."""
+
+    def while_pages_arrive(is_over: Callable[[], bool], wait_s: float) -> None:
+        pages = search.pages
+        while not connection.wait(is_over, wait_s) and search.pages > pages:
+            pages = search.pages
+
+    while_pages_arrive(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
     if search.complete and search.awaited:
-        connection.wait(lambda: not search.awaited, _OTHERS_WAIT_S)
+        while_pages_arrive(lambda: not search.awaited, _OTHERS_WAIT_S)

@@ -84,6 +84,7 @@ class NodeQueries:
             "refusals": self._refusals,
             **dict.fromkeys(("limits", "edit-limits", "review-policy"), self._limits),
             **dict.fromkeys(("weigh-draft", "check-cancel", "payee", "find-psbt"), self._drafts),
+            **dict.fromkeys(("list-recent", "fetch-recent"), self._recent),
         }
         return [query(request, answer) for request, answer in answers.items()]
 
@@ -134,6 +135,11 @@ class NodeQueries:
         from cluster.admin.draft_verbs import answer_request  # imported late: only the dashboard asks
 
         return answer_request(self._node, self._judge, request, now, lambda: self.answered(now))
+
+    def _recent(self, request: Json, now: Now) -> Struct:
+        from cluster.admin.recent_verbs import answer_request  # imported late: only a client beside it asks
+
+        return answer_request(self._node, request, now)
 
     def _refusals(self, request: Json, now: Now) -> Struct:
         from cluster.admin.overruled import own_view  # imported late: only the dashboard asks

@@ -1,9 +1,11 @@
-"""Shows who has answered a request, and lists for a client what the wallet's other clients are paying.
+"""Shows who has answered a request, and lists for a client a wallet's open and recently signed requests.
 
 Everything shown is signed by its author, and the receiver verifies it.
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
@@ -13,17 +15,19 @@ from cluster.coordinator.refusals import RefusalKeeper
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import Message, encode
-from cluster.protocol.messages.kinds import KINDS, Kind, SignedMessage
+from cluster.protocol.messages.kinds import KINDS, Kind
+from cluster.protocol.messages.tails import OWN_SEEN, QUERY_OWN, TAIL_REVISION
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.payment_orders import is_order
+from cluster.protocol.requests.recent import RecentlySigned, RecentRequest
 from cluster.protocol.requests.votes import is_owners_refusal
-from cluster.protocol.roster.roster import Roster
 
 PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
 """The most bytes of entries in one message, which leaves space for its header."""
 
-MAX_SIGNED, MAX_SIGNED_BYTES = 256, 4 * 1024 * 1024
-"""How many of a client's newest signed requests, and how many bytes of them, are kept for listing."""
+OWN_ENTRIES = 16
+"""The most entries in a page of a client's own requests. Their times must fit into a tail."""
 
 MAX_QUERIES = 32
 """The most queries that are answered for one client in a second."""
@@ -47,14 +51,13 @@ class ActivityHandler:
     """The part of the coordinator that sends `Activity` messages to nodes and clients."""
 
     def __init__(
-        self, roster: Roster, presence: Presence, jobs: Jobs, people: PeopleHandler, refusals: RefusalKeeper
+        self, presence: Presence, jobs: Jobs, people: PeopleHandler, refusals: RefusalKeeper
     ) -> None:
         self._refusals = refusals
-        self._has_several_clients = roster.has_had_several_clients
         self._presence = presence
         self._jobs = jobs
         self._people = people
-        self._signed: dict[bytes, dict[bytes, SignedMessage]] = {}
+        self._signed = RecentlySigned()
         self._queries: dict[bytes, tuple[int, int]] = {}
         self._unsent: dict[bytes, dict[bytes, None]] = {}
         self._hello_at_ms: dict[bytes, int] = {}
@@ -65,36 +68,20 @@ class ActivityHandler:
 
     def apply(self, entry: Body) -> None:
         """Keep the request that a new or replayed record completes. Call this before `Jobs.apply` discards it."""
-        if not isinstance(entry, FinalRecord) or not self._has_several_clients:
+        if not isinstance(entry, FinalRecord):
             return
         item = self._jobs.whole.get(entry.request_id) or self._jobs.unread.get(entry.request_id)
         if item is not None and item.request is not None:
-            kept = self._signed.setdefault(item.client, {})
-            kept[entry.request_id] = item.request
-            while (
-                len(kept) > MAX_SIGNED
-                or sum(len(signed.letter) for signed in kept.values()) > MAX_SIGNED_BYTES
-            ):
-                del kept[next(iter(kept))]
+            signed = RecentRequest(entry.request_id, item.client, item.made_at_ms, item.request, entry)
+            self._signed.add(item.wallet_id, signed)
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Answer a client's query with one page of the other clients' open and recently signed requests."""
+        """Answer a client's query with one page of open and recently signed requests: the others', or its own."""
         query, header = message.body, message.header
         assert isinstance(query, ActivityQuery)
-        if not self._may_ask(header.sender, turn.now.monotonic_ms):
-            return
-        ids = sorted(i for i in self._listed(header.wallet_id, header.sender) if i > query.after)
-        page, size, more = list[ActivityEntry](), 0, False
-        for entry in map(self._entry, ids):
-            entry_size = len(encode(entry))
-            if entry_size > PAGE_BYTES:
-                continue
-            more = len(page) == MAX_ENTRIES or size + entry_size > PAGE_BYTES
-            if more:
-                break
-            page.append(entry)
-            size += entry_size
-        turn.reply(message, Kind.ACTIVITY, Activity(tuple(page), more))
+        if self._may_ask(header.sender, turn.now.monotonic_ms):
+            page = self._own_page if QUERY_OWN.get(query) else self._others_page
+            turn.reply(message, Kind.ACTIVITY, page(header.wallet_id, header.sender, query.after))
 
     def _may_ask(self, client: bytes, now_ms: int) -> bool:
         second, count = self._queries.get(client, (0, 0))
@@ -102,23 +89,35 @@ class ActivityHandler:
         self._queries[client] = now_ms // 1_000, count
         return count <= MAX_QUERIES
 
-    def _listed(self, wallet_id: bytes, asker: bytes) -> list[bytes]:
-        jobs = self._jobs
-        unsigned = [job for job in jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING}]
-        signed = [jobs.ended[i] for kept in self._signed.values() for i in kept if i in jobs.ended]
-        return [
-            item.request_id
-            for items in (unsigned, signed)
-            for item in items
-            if item.wallet_id == wallet_id and item.client != asker and not item.withdrawn
-        ]
+    def _unsigned(self, wallet_id: bytes) -> list[Job]:
+        jobs = (job for job in self._jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING})
+        return [job for job in jobs if job.wallet_id == wallet_id and not job.withdrawn]
 
-    def _entry(self, request_id: bytes) -> ActivityEntry:
-        job = self._jobs.whole.get(request_id)
-        if job is not None:
-            return self._people.votes(job, job.request)
-        trace = self._jobs.ended[request_id]
-        return ActivityEntry(request_id, self._signed[trace.client][request_id], (), (), trace.final)
+    def _others_page(self, wallet_id: bytes, asker: bytes, after: bytes) -> Activity:
+        ended = self._jobs.ended
+        signed = (item for item in self._signed.of(wallet_id) if item.request_id in ended)
+        listed: list[Job | RecentRequest] = [item for item in signed if not ended[item.request_id].withdrawn]
+        listed += self._unsigned(wallet_id)
+        entries = (
+            self._people.votes(item, item.request) if isinstance(item, Job) else item.entry()
+            for item in sorted(listed, key=lambda item: item.request_id)
+            if item.client != asker and item.request_id > after
+        )
+        return _page(entries, MAX_ENTRIES)
+
+    def _own_page(self, wallet_id: bytes, asker: bytes, after: bytes) -> Activity:
+        """Return the asker's on-chain requests that are older than `after`, newest first."""
+        own = [item for item in self._signed.of(wallet_id) if item.client == asker]
+        own += (
+            RecentRequest(job.request_id, asker, job.made_at_ms, job.request)
+            for job in self._unsigned(wallet_id)
+            if job.client == asker and not is_order(job.subject.psbt)
+        )
+        own.sort(key=lambda item: (item.at_ms, item.request_id), reverse=True)
+        times = {item.request_id: item.at_ms for item in own}
+        first = list(times).index(after) + 1 if after in times else 0
+        page = _page((item.entry() for item in own[first:]), OWN_ENTRIES)
+        return OWN_SEEN.put(page, tuple(times[entry.request_id] for entry in page.entries), [TAIL_REVISION])
 
     # Votes.
 
@@ -167,6 +166,20 @@ class ActivityHandler:
             self._shown[receiver] = shown + max(1, len(job.verdicts))
             self._people.send_votes(job, receiver, turn)
             del self._unsent[receiver][job.request_id]
+
+
+def _page(entries: Iterable[ActivityEntry], most: int) -> Activity:
+    page: list[ActivityEntry] = []
+    size = 0
+    for entry in entries:
+        entry_size = len(encode(entry))
+        if entry_size > PAGE_BYTES:
+            continue
+        if len(page) == most or size + entry_size > PAGE_BYTES:
+            return Activity(tuple(page), more=True)
+        page.append(entry)
+        size += entry_size
+    return Activity(tuple(page), more=False)
 
 
 def _is_urgent(job: Job) -> bool:

@@ -135,7 +135,7 @@ class Coordinator:
         self.refusals = RefusalKeeper(
             roster, self.presence, self.signing.jobs, self.keygen.wallets, self.air_gapped
         )
-        self._activity = ActivityHandler(roster, self.presence, self.signing.jobs, self.people, self.refusals)
+        self._activity = ActivityHandler(self.presence, self.signing.jobs, self.people, self.refusals)
         self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
         self.complaints = Complaints(roster)
         self.head = Head()
@@ -321,7 +321,7 @@ class Coordinator:
         self._verifier.check(opened.header, turn.now.wall_ms)
         self._admit(opened, turn)
         if (
-            not isinstance(opened.body, Hello)
+            opened.header.kind not in {Kind.HELLO, Kind.ACTIVITY_QUERY}  # neither is relayed
             and has_tail(opened.body)
             and not self.presence.all_read_tails()
         ):

@@ -1,11 +1,11 @@
-"""Fetches and verifies what a wallet's other clients are paying.
+"""Fetches and verifies a wallet's open and recently signed requests.
 
 A coordinator can omit a request, or show one that was withdrawn. It cannot invent or alter one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -13,13 +13,14 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request
+from cluster.protocol.messages.tails import OWN_SEEN, QUERY_OWN, TAIL_REVISION
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Signed, Subject, read_once
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["ActivitySearch", "ListedRequest", "read_activity"]
+__all__ = ["ActivitySearch", "ListedRequest", "OwnRequestSearch", "read_activity"]
 
 MAX_PAGES = 16
 """The most pages to fetch from one coordinator, which could otherwise send them endlessly."""
@@ -27,26 +28,33 @@ MAX_PAGES = 16
 
 @dataclass(frozen=True, slots=True)
 class ListedRequest:
-    """A verified request of a client in the roster. `transaction` is its signed transaction, or None if unsigned."""
+    """A verified request of a client in the roster. `transaction` is its signed transaction, or None if unsigned.
+
+    `seen_ms` is when its source claims to have stored it, or 0.
+    """
 
     subject: Subject
     expires_at_ms: int
     votes: Votes
     transaction: bytes | None
+    seen_ms: int = 0
 
 
 class ActivitySearch:
     """A download of a wallet's `Activity` from each coordinator, page by page.
 
     `entries` are unverified, and `read_activity` checks them. `complete` holds the coordinators that sent their
-    whole list, and `too_old` those whose release is too old.
+    whole list, and `too_old` those whose release is too old. `pages` counts the pages received.
     """
+
+    least_revision = TAIL_REVISION
 
     def __init__(self, wallet_id: bytes, question: bytes, coordinators: Iterable[bytes]) -> None:
         self._wallet_id, self._question = wallet_id, question
         self._cursors = {coordinator: [NO_ID] for coordinator in coordinators}
         self._asked: set[bytes] = set()
         self.entries: list[ActivityEntry] = []
+        self.pages = 0
         self.complete: set[bytes] = set()
         self.too_old: set[bytes] = set()
 
@@ -61,7 +69,15 @@ class ActivitySearch:
             self._asked.add(coordinator)
             after, topic = self._cursors[coordinator][-1], Topic(self._wallet_id, self._question)
             # The reply repeats the session id, which tells a duplicate page from the next one.
-            turn.send_about(topic, Kind.ACTIVITY_QUERY, coordinator, ActivityQuery(after), session_id=after)
+            turn.send_about(topic, Kind.ACTIVITY_QUERY, coordinator, self._query(after), session_id=after)
+
+    def _query(self, after: bytes) -> ActivityQuery:
+        return ActivityQuery(after)
+
+    def _keep(self, page: Activity) -> bool:
+        """Keep a page's entries. Return True if the next page is needed."""
+        self.entries += page.entries
+        return page.more
 
     def skip(self, coordinator: bytes) -> None:
         """Stop waiting for a coordinator whose release is too old."""
@@ -76,14 +92,44 @@ class ActivitySearch:
             return
         if (header.request_id, header.session_id) != (self._question, cursors[-1]):
             return
-        self.entries += page.entries
+        needs_more = self._keep(page)
+        self.pages += 1
         self._asked.discard(coordinator)
-        if not page.more:
+        if not needs_more:
             self.complete.add(coordinator)
-        if page.more and page.entries and len(cursors) < MAX_PAGES:
+        if needs_more and page.entries and len(cursors) < MAX_PAGES:
             cursors.append(page.entries[-1].request_id)
         else:
             del self._cursors[coordinator]
+
+
+class OwnRequestSearch(ActivitySearch):
+    """A download of the client's own requests whose ids are `is_lost`. It ends with the first page that has none."""
+
+    least_revision = 10
+
+    def __init__(
+        self,
+        wallet_id: bytes,
+        question: bytes,
+        coordinators: Iterable[bytes],
+        is_lost: Callable[[bytes], bool],
+    ) -> None:
+        super().__init__(wallet_id, question, coordinators)
+        self._is_lost = is_lost
+        self.seen_ms: dict[bytes, int] = {}
+
+    def _query(self, after: bytes) -> ActivityQuery:
+        return QUERY_OWN.put(ActivityQuery(after), True, [self.least_revision])
+
+    def _keep(self, page: Activity) -> bool:
+        count = len(self.entries)
+        for entry, seen_ms in zip(page.entries, OWN_SEEN.get(page) or (), strict=False):
+            if self._is_lost(entry.request_id):
+                self.entries.append(entry)
+                # One coordinator must not make a request look old that another reports as new.
+                self.seen_ms[entry.request_id] = max(seen_ms, self.seen_ms.get(entry.request_id, 0))
+        return page.more and len(self.entries) > count
 
 
 def read_activity(

@@ -79,8 +79,9 @@ class Exchanges:
         for coordinator in self._greetings.boot_ids():
             self._closing_windows.send(closings, coordinator, turn)
         for exchange in self._until_ms:
+            least = exchange.least_revision if isinstance(exchange, ActivitySearch) else 0
             for coordinator in exchange.awaited:
-                if self._greetings.is_too_old(coordinator):
+                if self._greetings.is_too_old(coordinator) or self._greetings.is_below(coordinator, least):
                     exchange.skip(coordinator)
                 elif not self._greetings.has_greeted(coordinator):
                     silent[coordinator] = None

@@ -31,6 +31,11 @@ class Greetings:
         """Return True if a coordinator has greeted as a release that is refused."""
         return coordinator in self._headers and is_too_old(self._headers[coordinator].session_id)
 
+    def is_below(self, coordinator: bytes, revision: int) -> bool:
+        """Return True if a coordinator has greeted with a lower revision."""
+        hello = self._headers.get(coordinator)
+        return hello is not None and int.from_bytes(hello.session_id, "big") < revision
+
     def boot_ids(self) -> dict[bytes, bytes]:
         """Return the boot id of each coordinator that has greeted, and is not too old."""
         return {key: hello.boot_id for key, hello in self._headers.items() if self.has_greeted(key)}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Unpack
 
-from cluster.devices.activity import ActivitySearch
+from cluster.devices.activity import ActivitySearch, OwnRequestSearch
 from cluster.devices.device import Device, Enrolled
 from cluster.devices.exchanges import Exchange, Exchanges
 from cluster.devices.host_call import HostCall
@@ -69,6 +70,15 @@ class InquiringDevice(Device):
         """Ask every coordinator for the other clients' requests. The returned search collects the replies."""
         turn = self._turn(now, entropy)
         search = ActivitySearch(wallet_id, turn.random(), self._turning.all)
+        self._begin(search, turn)
+        return search, self._said(turn)
+
+    def look_for_own_requests(
+        self, wallet_id: bytes, is_lost: Callable[[bytes], bool], now: Now, entropy: bytes
+    ) -> tuple[OwnRequestSearch, Step]:
+        """Ask every coordinator for this client's requests. The returned search collects those that are lost."""
+        turn = self._turn(now, entropy)
+        search = OwnRequestSearch(wallet_id, turn.random(), self._turning.all, is_lost)
         self._begin(search, turn)
         return search, self._said(turn)
 

@@ -40,6 +40,7 @@ class Coordinator:
     nodes: str = "approve"
     lists_activity: bool = True
     expiries_ms: dict[bytes, int] = field(default_factory=dict)  # of the open requests, by id
+    seen_ms: dict[bytes, int] = field(default_factory=dict)
     requests: dict[bytes, Subject] = field(default_factory=dict)
     signed: dict[bytes, tuple[ChainTx, Signed]] = field(default_factory=dict)
 
@@ -65,6 +66,20 @@ class Coordinator:
                 listed.append(ListedRequest(subject, expires_ms, Votes(), raw))
         return WalletActivity(tuple(listed), is_complete=True)
 
+    def own_requests(self, client: bytes, is_lost: Callable[[bytes], bool]) -> WalletActivity:
+        """Return a client's open and signed requests that it has lost, unless the coordinator hides them."""
+        if self.nodes == "unreachable":
+            return WalletActivity((), is_complete=False, silent=("coord",))
+        listed = []
+        for txid, subject in self.requests.items() if self.lists_activity else ():
+            raw = self.signed[txid][0].raw if txid in self.signed else None
+            expires_ms = self.expiries_ms.get(subject.request_id, 0)
+            is_listed = raw or expires_ms > self.setting.clock.now_s * 1000
+            if subject.client == client and is_listed and is_lost(subject.request_id):
+                seen_ms = self.seen_ms[subject.request_id]
+                listed.append(ListedRequest(subject, expires_ms, Votes(), raw, seen_ms))
+        return WalletActivity(tuple(listed), is_complete=True)
+
     def receive(self, request: ClientRequest) -> None:
         self.on_request(request.subject)
         self.judge(request)
@@ -72,6 +87,7 @@ class Coordinator:
     def judge(self, request: ClientRequest) -> None:
         """Keep a request, and sign it if the nodes approve now."""
         subject = request.subject
+        self.seen_ms.setdefault(subject.request_id, self.setting.clock.now_s * 1000)
         self.requests[subject.spend.txid], self.expiries_ms[subject.request_id] = (
             subject,
             request.expires_at_ms,

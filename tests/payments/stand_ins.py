@@ -112,6 +112,10 @@ class Setting:
             "assent._client.payments.other_clients.fetch_activity",
             lambda client, _, is_mined: client.coordinator.activity(client.party.part.identity, is_mined),
         )
+        patch.setattr(
+            "assent._client.lost_requests.fetch_own_requests",
+            lambda client, _, is_lost: client.coordinator.own_requests(client.party.part.identity, is_lost),
+        )
         if not is_real:
             self._simplify(patch)
 

@@ -129,6 +129,10 @@ BOOKS_CURSOR = Field(241, "GetBooks", "cursor", bytes)
 BOOKS_PAGED = Field(243, "BooksPart", "is_paged", bool)
 """A cursor, which is empty at first, asks for a `BooksPage` in place of the CSV. The flag says that the file is one."""
 
+QUERY_OWN = Field(251, "ActivityQuery", "own", bool)
+OWN_SEEN: Field[tuple[int, ...]] = Field(253, "Activity", "seen_ms", tuple[int, ...])
+"""The flag asks for the sender's own requests, newest first. The reply says when each entry was stored."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -154,6 +158,8 @@ FIELDS: tuple[Field[Any], ...] = (
     PAYMENT_LENT,
     BOOKS_CURSOR,
     BOOKS_PAGED,
+    QUERY_OWN,
+    OWN_SEEN,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

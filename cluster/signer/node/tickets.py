@@ -57,6 +57,7 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.recent import RecentlySigned, RecentRequest
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, RequestStore
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
@@ -114,6 +115,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.refusals = PeerRefusals()
         self.precedents = Precedents(judge, wallets, chain)
         self.commitments = Commitments()
+        self.recently_signed = RecentlySigned()
         self.booked: dict[bytes, BookedPayments] = {}  # by channel wallet
         self.answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
@@ -365,10 +367,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             case SessionRecord():
                 self._add_session(entry, wallet_id)
             case FinalRecord() if entry.request_id in self.whole:
-                ticket = self.whole[entry.request_id]
-                ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
-                self.forgive(ticket.letter.header.sender, ticket.request_id)
-                self.end(ticket)
+                self._finished(self.whole[entry.request_id], entry)
             case PaymentBooked() if entry.request_id in self.whole:
                 self.whole[entry.request_id].state = State.BOOKED
                 self.end(self.whole[entry.request_id])
@@ -392,6 +391,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         until_ms = min(message.header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS)
         ticket = Ticket(message, wallet, until_ms, entry.at_ms, _subject=subject)
         self.whole[ticket.request_id] = ticket
+
+    def _finished(self, ticket: Ticket, entry: FinalRecord) -> None:
+        client = ticket.letter.header.sender
+        ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
+        signed = RecentRequest(ticket.request_id, client, ticket.made_at_ms, ticket.request, entry)
+        self.recently_signed.add(ticket.wallet_id, signed)
+        self.forgive(client, ticket.request_id)
+        self.end(ticket)
 
     def _add_session(self, entry: SessionRecord, wallet_id: bytes) -> None:
         """Note which request used an external signer's nonces, so that no other request can reuse them."""

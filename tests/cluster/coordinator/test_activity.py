@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 import pytest
 from msgspec.structs import replace
 from worlds.older_release import run_older
@@ -10,7 +12,7 @@ from worlds.world import ScriptedJudge, World
 
 from assent._client.signing.verdicts import Verdicts
 from cluster.coordinator import activity
-from cluster.devices.activity import ActivitySearch, read_activity
+from cluster.devices.activity import ActivitySearch, OwnRequestSearch, read_activity
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import seal_message, stored_message
@@ -163,6 +165,45 @@ def test_a_client_lists_the_open_and_signed_requests_of_the_others(monkeypatch: 
     assert world.search("client").entries == []
     world.advance(24 * 3_600_000)
     assert list(world.read(search.entries)) == [signed.subject.request_id]
+
+
+def own_search(world: Office, lost: Container[bytes]) -> OwnRequestSearch:
+    search, step = world.client.look_for_own_requests(
+        world.wallet.wallet_id, lost.__contains__, world.now, world.entropy()
+    )
+    world.perform("client", step)
+    assert world.run(lambda: not search.awaited, ms=5_000)
+    return search
+
+
+def test_a_client_gets_its_own_requests_until_a_page_has_none_that_it_lacks(monkeypatch) -> None:
+    monkeypatch.setattr(activity, "OWN_ENTRIES", 1)
+    world = Office()
+    world.ask("a"), world.ask("b")
+    backup_ms = world.now.wall_ms
+    lost = [view.subject.request_id for view in (world.ask("c", "node0", "node1"), world.ask("d"))]
+    world.restart("coord")
+    search = own_search(world, lost)
+    assert (list(world.read(search.entries)), search.pages) == (lost[::-1], 3)
+    assert backup_ms <= search.seen_ms[lost[0]] < search.seen_ms[lost[1]]
+    assert own_search(world, ()).pages == 1
+
+
+def test_a_coordinator_of_release_14_is_asked_only_for_the_others_requests() -> None:
+    world = Office()
+    run_older(world, "coord", revision=9)
+    world.restart("client")
+    search = own_search(world, ())
+    assert (len(search.too_old), search.pages) == (1, 0)
+    assert world.search("client").complete
+
+
+def test_only_a_clients_newest_signed_requests_are_kept(monkeypatch) -> None:
+    monkeypatch.setattr("cluster.protocol.requests.recent.MAX_SIGNED", 1)
+    world = Office()
+    ids = [world.ask(label, "node0", "node1").subject.request_id for label in "ab"]
+    kept = world.node("node0").signing.tickets.recently_signed.of(world.wallet.wallet_id)
+    assert [item.request_id for item in kept] == list(own_search(world, ids).seen_ms) == ids[1:]
 
 
 def test_forged_entries_are_dropped() -> None:

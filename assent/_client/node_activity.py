@@ -1,0 +1,89 @@
+"""Asks the node beside a client for a wallet's recent signing requests. This needs no key."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from assent._client.members.boards import node_beside
+from assent.node import Node
+from cluster.admin.recent_verbs import FetchRecent, ListRecent
+from cluster.admin.requests import GetStatus
+from cluster.errors import ClusterError, UsageError
+from cluster.process.party import Party
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.codec import BadMessage, decode
+
+__all__ = ["NodeActivity", "NodeAnswer", "ask_own_node"]
+
+_WAIT_S = 1.0
+_MAX_FETCHES = 16
+
+
+class NodeAnswer(Enum):
+    """What came of asking the node. UNPROVEN means that it has answered, but has not ruled out a rollback yet."""
+
+    ABSENT = auto()
+    SILENT = auto()
+    LISTED = auto()
+    UNPROVEN = auto()
+    QUARANTINED = auto()
+
+
+@dataclass(slots=True)
+class NodeActivity:
+    """The node's unverified entries, when it stored each request, and when its quarantine began, or 0."""
+
+    answer: NodeAnswer = NodeAnswer.ABSENT
+    entries: list[ActivityEntry] = field(default_factory=list)
+    seen_ms: dict[bytes, int] = field(default_factory=dict)
+    quarantined_ms: int = 0
+
+    def note_check(self, quarantined_ms: int | None, *, is_settled: bool) -> None:
+        """Take over the result of the node's rollback check."""
+        if quarantined_ms is None:
+            self.answer = NodeAnswer.LISTED if is_settled else NodeAnswer.UNPROVEN
+        else:
+            self.answer = NodeAnswer.QUARANTINED
+            self.quarantined_ms = quarantined_ms
+
+
+def ask_own_node(
+    party: Party, wallet_id: bytes, is_wanted: Callable[[bytes, bytes], bool], *, own: bool
+) -> NodeActivity:
+    """Return the requests of this client if `own`, and otherwise those of the others.
+
+    `is_wanted` gets a request's id, and its txid or empty bytes if it is unsigned.
+    """
+    activity = NodeActivity()
+    try:
+        if (datadir := node_beside(party.datadir)) is not None:
+            _ask(Node(datadir), ListRecent(wallet_id, party.part.identity, own), is_wanted, activity)
+    except (ClusterError, BadMessage, ValueError):
+        if activity.answer is not NodeAnswer.QUARANTINED:
+            activity.answer = NodeAnswer.SILENT
+    return activity
+
+
+def _ask(
+    node: Node, query: ListRecent, is_wanted: Callable[[bytes, bytes], bool], activity: NodeActivity
+) -> None:
+    try:
+        listed = node._call(query, _WAIT_S)
+    except UsageError:  # a process of release 14 lists nothing
+        heads = node._call(GetStatus(), _WAIT_S).heads
+        activity.note_check(
+            None if heads.quarantine is None else heads.quarantine.since_ms, is_settled=heads.settled
+        )
+        return
+    activity.note_check(listed.quarantined_ms, is_settled=listed.is_settled)
+    for request_id, txid, at_ms in listed.requests:
+        if is_wanted(bytes.fromhex(request_id), bytes.fromhex(txid)):
+            activity.seen_ms[bytes.fromhex(request_id)] = at_ms
+    for _ in range(_MAX_FETCHES if activity.seen_ms else 0):
+        missing = activity.seen_ms.keys() - {entry.request_id for entry in activity.entries}
+        reply = node._call(FetchRecent(query.wallet_id, b"".join(missing)), _WAIT_S)
+        activity.entries += (decode(bytes.fromhex(entry), ActivityEntry) for entry in reply.entries)
+        if not reply.more:
+            return
