@@ -390,6 +390,10 @@ class Node(Process):
         """Void the requests and approvals of the party with this identity key, at this node."""
         return self._call_as_owner(member_requests.SuspendMember(_id(identity)), signer)
 
+    def acknowledge_epoch(self, epoch_id: str, signer: Signer) -> MembersShown:
+        """Acknowledge the current epoch of the roster, although this node has acknowledged a rival that lost."""
+        return self._call_as_owner(member_requests.AcknowledgeEpoch(_id(epoch_id)), signer)
+
     def open_invitation(
         self, coordinator: bytes, secret: bytes, inviter_key: bytes, *, is_further: bool = False
     ) -> bool:

@@ -57,6 +57,13 @@ class SuspendMember(Request[MembersShown], frozen=True, tag="suspend-member"):
     member: Id
 
 
+class AcknowledgeEpoch(Request[MembersShown], frozen=True, tag="acknowledge-epoch"):
+    """Acknowledge the current epoch, which must have this id, although the node has acknowledged a rival."""
+
+    needs_proof = True
+    id: Id
+
+
 class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"):
     """Ask a coordinator to relay an invitation. It needs no proof, because only a proposal can add anybody."""
 

@@ -21,6 +21,7 @@ from cluster.protocol.wallets.origin import Origin, origin_of
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import (
+    EpochAcknowledged,
     MembersAnswered,
     MembersImported,
     MembersProposed,
@@ -85,6 +86,8 @@ def answer_request(
             step = run(MembersAnswered(proposal_id, yes))
         case requests.SuspendMember(member):
             step = run(Suspend(member))
+        case requests.AcknowledgeEpoch(epoch_id):
+            step = run(EpochAcknowledged(epoch_id))
         case requests.ImportMembers(file):
             step = run(MembersImported(read_members_file(file, board)))
     return members_at(node, judge, now), step

@@ -102,6 +102,7 @@ class NodeHandler(VerbTable):
             Verb(member_requests.ProposeMembers, Proof.OWNER, self._members),
             Verb(member_requests.ProposeNodes, Proof.OWNER, self._members),
             Verb(member_requests.AnswerMembers, Proof.OWNER_FOR_YES, self._members),
+            Verb(member_requests.AcknowledgeEpoch, Proof.OWNER, self._members),
             Verb(member_requests.SuspendMember, Proof.OWNER, self._members),
         )
 
@@ -227,6 +228,9 @@ class NodeHandler(VerbTable):
 
     def _end_quarantine(self, request: requests.EndQuarantine, now: Now, entropy: bytes) -> Result:
         peers = [entry.identity for entry in self._node.roster.nodes if entry.name == request.peer]
+        # A retiring node and its successor can have one name.
+        doubted = {key for key, peer in self._node.beats.peers.items() if peer.doubt}
+        peers.sort(key=lambda key: key not in doubted)
         if request.peer and not peers:
             raise UsageError(
                 f"the roster has no node {request.peer}; `assent quarantine show` lists the peers",

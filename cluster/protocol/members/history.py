@@ -59,6 +59,8 @@ class History:
         """The targets of all epochs, by id."""
         self.shares: dict[bytes, ShareChain] = {}
         """The chain of each key that a change has named, by key id."""
+        self.split: Link | None = None
+        """The link of a rival of the final epoch that all of its own nodes have acknowledged too, if one is known."""
         self._signers: dict[bytes, set[bytes]] = {}
 
     def add(self, link: Link) -> None:
@@ -74,6 +76,8 @@ class History:
         self.removed.update(epoch.edits.removed)
         self._signers.setdefault(epoch.proposal_id, set()).update(signed.node for signed in link.signatures)
         if not epoch.follows(self.final):
+            if self.is_final_rival(epoch, link):
+                self.split = link
             return
         if len(link.acknowledgements) == len(epoch.nodes.present):
             self.final = epoch
@@ -106,6 +110,20 @@ class History:
         if key not in self.links and not is_quorum(joined, self.epochs[link.parent], epoch.edits):
             raise RosterError("too few nodes have signed the roster link")
         return None if joined == self.links.get(key) else joined
+
+    def is_final_rival(self, epoch: Epoch, link: Link) -> bool:
+        """Return True if an epoch's verified link has all acknowledgements, although a rival is final here."""
+        is_complete = len(link.acknowledgements) == len(epoch.nodes.present)
+        return is_complete and not epoch.follows(self.final) and not self.final.follows(epoch)
+
+    def reopened(self) -> History:
+        """Return a copy without shares in which only the first epoch is final, to verify roster links that fork."""
+        *_, first = self.final.line()
+        trial = History(self.first, first.id)
+        trial.links.update(self.links)
+        trial.epochs.update(self.epochs)
+        trial.nodes.update(self.nodes)
+        return trial
 
     def all_links(self) -> Iterator[Link]:
         """Yield the roster links and then the share links, each after those that it depends on."""
@@ -157,12 +175,16 @@ class History:
         is_dealt = any(self.shares[target.key_id].has_reached(target) for target in targets)
         return is_dealt or not all(map(self.current.has_removed, loser.edits.removed))
 
+    def acknowledgers(self, epoch: Epoch) -> frozenset[bytes]:
+        """Return the nodes that are known to have entered an epoch. All have entered the first."""
+        link = self.links.get(epoch.id)
+        return frozenset(
+            epoch.nodes.present if link is None else (signed.node for signed in link.acknowledgements)
+        )
+
     def unacknowledged(self) -> tuple[bytes, ...]:
         """Return the nodes that are not known to have entered the current epoch."""
-        link = self.links.get(self.current.id)
-        if link is None:
-            return ()
-        entered = {signed.node for signed in link.acknowledgements}
+        entered = self.acknowledgers(self.current)
         return tuple(key for key in self.current.nodes.present if key not in entered)
 
     def _enter(self, epoch: Epoch) -> None:

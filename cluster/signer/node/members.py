@@ -18,7 +18,6 @@ from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.inherited import inherited_changes, links_to_sign
 from cluster.protocol.members.proposing import propose, withdraw
 from cluster.protocol.members.statements import (
-    ACKNOWLEDGEMENT,
     LINK,
     Answer,
     Countdown,
@@ -44,10 +43,16 @@ from cluster.protocol.records.members import (
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.acknowledging import acknowledge_for_owner, acknowledge_if_safe
 from cluster.signer.node.countdowns import Outlook, forecast
 from cluster.signer.node.member_reports import MemberReports, next_report_ms
 from cluster.signer.node.member_rules import Delay, Trust, delay_of, strictest_rule
-from cluster.signer.node.owner_commands import MemberCommand, MembersAnswered, MembersProposed
+from cluster.signer.node.owner_commands import (
+    EpochAcknowledged,
+    MemberCommand,
+    MembersAnswered,
+    MembersProposed,
+)
 from cluster.signer.peers.ages import witnessed_age
 from cluster.signer.peers.heartbeats import BeatHandler
 from policy.budget.elapsed import Moment
@@ -234,6 +239,8 @@ class MemberHandler:
             self.propose(command.edits, turn)
         elif isinstance(command, MembersAnswered):
             self.answer(command.proposal_id, command.yes, turn)
+        elif isinstance(command, EpochAcknowledged):
+            acknowledge_for_owner(command.epoch_id, self.board.history, self._signed, self._identity, turn)
         else:
             self.suspend(command.member, turn)
 
@@ -303,7 +310,7 @@ class MemberHandler:
         self._sign_inherited(turn)
         waits_ms = [self._advance(change, turn) for change in list(self.board.open.values())]
         self.assemble(turn)
-        self._acknowledge(turn)
+        acknowledge_if_safe(self.board.history, self._signed, self._identity, turn)
         return turn.now.monotonic_ms + min(waits_ms) if waits_ms else None
 
     def assemble(self, turn: Turn) -> None:
@@ -367,20 +374,3 @@ class MemberHandler:
             LINK, link_id(parent.id, signed.number, change.id), self._identity
         )
         return Endorsement(parent.id, signature.signature)
-
-    def _acknowledge(self, turn: Turn) -> None:
-        """Acknowledge the current epoch, unless this node has signed a rival that could still displace it."""
-        history = self.board.history
-        if self.board.me not in history.unacknowledged():
-            return
-        current = history.current
-        for signed in self._signed:
-            if (signed.number, link_id(signed.parent, signed.number, signed.proposal_id)) > current.rank:
-                parent = history.epochs.get(signed.parent)
-                if parent is None or not parent.follows(current):
-                    return
-        link = history.links[current.id]
-        own = history.signatures.sign(ACKNOWLEDGEMENT, current.id, self._identity)
-        turn.store(
-            LinkRecord(turn.now.wall_ms, replace(link, acknowledgements=(*link.acknowledgements, own)))
-        )

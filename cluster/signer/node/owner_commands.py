@@ -19,6 +19,7 @@ __all__ = [
     "Answer",
     "ClockConfirmed",
     "BackupShown",
+    "EpochAcknowledged",
     "Freeze",
     "GrantEnded",
     "GrantGiven",
@@ -161,13 +162,20 @@ class Suspend:
 
 
 @dataclass(frozen=True, slots=True)
+class EpochAcknowledged:
+    """A command to acknowledge the current roster epoch, although this node has acknowledged a rival that lost."""
+
+    epoch_id: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class MembersImported:
     """A command to verify and store links, proposals and votes that came by file."""
 
     offer: Offer
 
 
-MemberCommand = MembersProposed | MembersAnswered | Suspend
+MemberCommand = MembersProposed | MembersAnswered | Suspend | EpochAcknowledged
 
 OwnerCommand = (
     Answer

@@ -168,6 +168,7 @@ def test_these_verbs_need_a_proof_and_are_refused_without_one():
     handler = handler_of(world)
     proofs = {name: row.proof for name, row in handler.rows.items() if row.proof is not Proof.NONE}
     owner = (
+        "acknowledge-epoch "
         "approve-channels approve-host confirm-clock confirm-date end-quarantine force-close give-grant "
         "propose-members propose-nodes propose-payee set-policy set-shadow suspend-member thaw use-addresses"
     )
