@@ -12,6 +12,7 @@ from msgspec import Struct
 from lightning import claims
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claims import DUST_SATS, ClaimTag, Duty
+from lightning.fee_ladder import PATIENCE_BLOCKS, Bid, Ladder, broadcast_limit_sats, raised
 from lightning.log.forwarding import DELTA_BLOCKS
 from lightning.sightings import Sight, WalletCoin
 from lightning.values import Refusal, Value
@@ -19,9 +20,6 @@ from lightning.views import MAX_FEE_COINS, Claim, ClaimKind
 
 MIN_FEERATE = 253
 """1 sat/vB in sat per 1,000 weight, rounded up as BOLT 3 does."""
-
-PATIENCE_BLOCKS = 2
-"""How many blocks may pass a claim over before the member bids more than the recent blocks' rate."""
 
 URGENT_BLOCKS = 144
 """From this many blocks before a deadline, the limit may grow."""
@@ -131,6 +129,8 @@ class Pricing:
 
         Any other must outbid the held one (BIP 125) with coins beyond doubt, or a leader could displace a good claim.
         """
+        if fee_sats > broadcast_limit_sats(claims.weight(self.duty, len(coins))):
+            return False
         if proposed is not None and set(coins) == set(proposed.fee_coins) and fee_sats >= proposed.fee_sats:
             return True
         is_doubtful = self.held is not None and any(it in self._used or it in self._refused for it in coins)
@@ -174,7 +174,7 @@ class Pricing:
     def _for_less(self, busy: Container[Outpoint], is_used: bool) -> Claim | None:
         """Return a version from coins that cannot pay the fee which the refused one has reached."""
         coins, spare_sats = self._largest_coins(busy), self._spare_sats(busy)
-        fee_sats = self._fee_sats(self._bid_rate(0), len(coins))
+        fee_sats = min(self._fee_sats(self._bid_rate(0), len(coins)), self._ladder(len(coins)).cap_sats)
         if is_used and self._needs_coins_in_time:
             fee_sats = min(fee_sats, spare_sats)
         is_possible = claims.relay_fee_sats(self.duty, len(coins)) <= fee_sats <= spare_sats
@@ -225,6 +225,8 @@ class Pricing:
         return is_needed and self.is_wanted and self._at_bid(self._used, is_anew=is_used) is None
 
     def _may_confirm(self, tx: Tx) -> bool:
+        if tx.fee_sats() > broadcast_limit_sats(tx.weight()):
+            return False
         claimed, coins = claimed_outputs(tx), {coin.outpoint for coin in self._sight.coins}
         trace = self._sight.traces[self.duty.channel]
         if self.duty.kind.is_second_level and not all(map(trace.is_unspent, claimed)):
@@ -252,7 +254,10 @@ class Pricing:
         return steps
 
     def _bid_rate(self, steps: int) -> int:
-        return int(max(self._sight.feerate, MIN_FEERATE) * 5**steps // 4**steps)
+        return raised(max(self._sight.feerate, MIN_FEERATE), steps)
+
+    def _ladder(self, coins: int) -> Ladder:
+        return Ladder(claims.weight(self.duty, coins), self.limit_sats(coins))
 
     def _fee_sats(self, feerate: int, coins: int) -> int:
         """Return the fee that brings the claim, together with its parent, to `feerate`."""
@@ -266,24 +271,17 @@ class Pricing:
     def _bid_sats(self, coins: int) -> int | None:
         """Return the fee of a new version, or None if what is signed should wait, or the limit allows no more."""
         held, parent, rate = self.held, self.duty.parent, self._bid_rate(self.steps)
-        bid_sats, least_sats = self._fee_sats(rate, coins), self._least_sats(coins)
-        if held is not None:
-            waited = self._sight.tip - held.height
-            if waited >= PATIENCE_BLOCKS:
-                bid_sats = max(bid_sats, held.tx.fee_sats() * 5 // 4)
-            elif waited <= 0 or bid_sats <= held.tx.fee_sats():
-                return None
-        elif parent is not None and parent.fee_sats() >= rate * parent.weight() // 1000:
+        last = None if held is None else Bid(held.tx.fee_sats(), self._sight.tip - held.height)
+        if last is None and parent is not None and parent.fee_sats() >= rate * parent.weight() // 1000:
             if self._sight.tip - self._parent_height < PATIENCE_BLOCKS:
                 return None
-            bid_sats = self._fee_sats(parent.fee_sats() * 1250 // parent.weight(), coins)
-        limit_sats = self.limit_sats(coins)
-        return min(max(bid_sats, least_sats), limit_sats) if least_sats <= limit_sats else None
+            rate = raised(1000 * parent.fee_sats()) // parent.weight()
+        return self._ladder(coins).next_sats(self._fee_sats(rate, coins), last)
 
     def _bid_anew_sats(self, coins: int) -> int | None:
         """Return the fee of a version from other coins. It outbids the held one as far as the limit allows."""
         bid_sats = max(self._fee_sats(self._bid_rate(self.steps), coins), self._least_sats(coins))
-        fee_sats = min(bid_sats, self.limit_sats(coins))
+        fee_sats = min(bid_sats, self._ladder(coins).cap_sats)
         return fee_sats if fee_sats >= claims.relay_fee_sats(self.duty, coins) else None
 
     def _coin_choices(self, busy: Container[Outpoint]) -> Iterator[Sequence[WalletCoin]]:

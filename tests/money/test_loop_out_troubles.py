@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from worlds.paper_loops import SATS, lending, looper  # noqa: F401
 
+from assent._client.channels.loop_out import rules
 from assent._client.loop_out_config import LoopOutConfig
 from assent._client.service_config import ServiceConfig
 from assent._device.channels.checks import only_from_host
@@ -126,11 +127,35 @@ def test_the_fee_rises_in_a_command_and_in_the_service_without_a_sync(looper, mo
     with looper.opened() as (client, wallet):
         requests = OpenRequests(ignore, looper.datadir, looper.keys)
         worker = WalletWorker(client, wallet, requests, ServiceConfig())
-        for left, part in ((7, 4), (6, 2)):
+        for left, fee_sats in ((7, 1_824), (6, 3_952), (2, looper.swap.sats // 2)):
             looper.leave(left)
             looper.cluster.advance(61_000)
             worker.step()
-            assert sent_fee(looper) == looper.swap.sats // part
+            assert sent_fee(looper) == fee_sats
+
+
+def test_a_stored_bid_that_the_backend_refuses_as_too_high_is_followed_by_a_lower_one(looper, monkeypatch):
+    claiming(looper)
+    looper.leave(6)
+    with monkeypatch.context() as patch:
+        patch.setattr(rules, "next_fee_sats", lambda *_: looper.swap.sats // 2)
+        patch.setattr(looper.node, "send", raising(ChainFault("max-fee-exceeded")))
+        assert looper.step().claim_fee_sats == looper.swap.sats // 2
+    monkeypatch.setattr("lightning.fee_ladder.MAX_FEERATE", 10_000)  # these members lend only small amounts
+    assert looper.step().claim_fee_sats == sent_fee(looper) == 1_216
+    looper.leave(2)
+    assert looper.step().claim_fee_sats == sent_fee(looper) == 10 * looper.node.offered[-1].weight()
+    looper.confirm_claim()
+    assert looper.step().status == "proving"
+
+
+@pytest.mark.parametrize("is_served", [False, True])
+def test_the_owner_is_warned_before_confirming_if_no_service_runs(looper, monkeypatch, capsys, is_served):
+    monkeypatch.setattr("assent._client.payments.waiting.process_at", lambda _: int(is_served))
+    monkeypatch.setattr("assent._client.payments.command.PaymentCommand.ask_to_confirm", raising(Killed))
+    with pytest.raises(Killed):
+        looper.start()
+    assert ("assent service run --background" in capsys.readouterr().err) != is_served
 
 
 @pytest.mark.parametrize("how", ["down", "stuck"])

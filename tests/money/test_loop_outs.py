@@ -155,7 +155,7 @@ def test_the_fee_rises_without_the_host_and_after_a_cancellation(looper):
     looper.cluster.restart(HOST)
     looper.cluster.connect()
     looper.node.paid, looper.node.age_s = 10**6, 86_400
-    for left in (100, 98, 6, -3):
+    for left in (100, 98, 2, -3):
         looper.leave(left)
         looper.step()
     fees = list(dict.fromkeys(looper.swap.sats - tx.outputs[0].sats for tx in looper.node.offered))

@@ -108,6 +108,40 @@ def test_the_limit_for_justice_grows_only_while_a_signed_claim_is_passed_over(wo
     assert max(tx.fee_sats() for tx in world.broadcast()) > 3.8 * first.fee_sats
 
 
+def large_justice(world, monkeypatch, feerate):
+    monkeypatch.setattr("worlds.channel_chain.SATS", 16_000_000)
+    balances = Balances(8_000_000_000, 8_000_000_000, 253)
+    return closed_by_peer(world, feerate, number=0, balances=balances)
+
+
+def rate_of_justice(world):
+    return max(1000 * tx.fee_sats() // tx.weight() for tx in world.broadcast())
+
+
+def test_a_members_bid_stops_at_what_bitcoin_core_broadcasts_and_its_limit_does_not(world, monkeypatch):
+    first = large_justice(world, monkeypatch, 2_200_000)
+    for _ in range(3):
+        world.lead()
+        world.mine(empty=2)
+    assert rate_of_justice(world) == 2_500_000
+    assert tag_of(world, first, fee_sats=2 * first.fee_sats) is None
+
+
+def test_a_stored_claim_that_bitcoin_core_refuses_is_replaced_and_never_held_again(world, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("lightning.fee_ladder.MAX_FEERATE", 10**9)
+        large_justice(world, monkeypatch, 3_000_000)
+        world.lead()
+        assert rate_of_justice(world) == 3_000_000
+        refused = world.broadcast()
+    world.mine(empty=1)
+    world.lead()
+    assert rate_of_justice(world) == 2_500_000
+    for tx in refused:
+        world.publish(tx)
+    assert rate_of_justice(world) == 2_500_000
+
+
 def test_a_commitment_that_pays_enough_gets_a_child_only_when_it_is_passed_over(world):
     exiting(world, 50_000, feerate=0)
     world.mine(empty=1)

@@ -264,7 +264,7 @@ class _Claimer:
 
     def _claim(self, locked: Locked, tip: Tip, wanted_sats: int, source: Source) -> None:
         loop, lockup = self._loop, self._watch.lockup
-        last = next((claim for claim in reversed(loop.claims) if claim.coin == locked.coin), None)
+        last = rules.last_claim(loop.claims, locked.coin)
         fee_sats = rules.next_fee_sats(self._offer, locked, last, tip.height, wanted_sats)
         if (last is None or fee_sats != last.fee_sats) and not self._add_claim(locked, fee_sats, tip):
             return

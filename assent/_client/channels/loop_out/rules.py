@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from chain.source import ChainTx, Tip, unsigned
 from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES
 from cluster.protocol.records.loop_outs import LoopClaim, LoopOffer
 from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Output, Tx
+from lightning.fee_ladder import Bid, Ladder, broadcast_limit_sats
 from policy.profile.wording import sats
 
 __all__ = [
@@ -17,13 +19,14 @@ __all__ = [
     "Locked",
     "claim_tx",
     "is_stale",
+    "last_claim",
     "next_fee_sats",
     "obstacle",
 ]
 
 DEPTH, SAFE_BLOCKS, CLAIM_VSIZE = 6, 72, 152
 _FRESH_TIP_S = 7_200
-_PATIENCE_BLOCKS, _LAST_BLOCKS = 2, 6
+_CLAIM_WEIGHT = 605
 
 
 class Locked(NamedTuple):
@@ -70,6 +73,17 @@ def obstacle(
     return None
 
 
+def last_claim(claims: Sequence[LoopClaim], coin: Outpoint) -> LoopClaim | None:
+    """Return the claim of `coin` to outbid. That is the newest, apart from any that Bitcoin Core refuses."""
+    return next(
+        (claim for claim in reversed(claims) if claim.coin == coin and _is_broadcastable(claim)), None
+    )
+
+
+def _is_broadcastable(claim: LoopClaim) -> bool:
+    return claim.fee_sats <= broadcast_limit_sats(_CLAIM_WEIGHT)
+
+
 def next_fee_sats(
     offer: LoopOffer, locked: Locked, last: LoopClaim | None, height: int, wanted_sats: int
 ) -> int:
@@ -77,15 +91,10 @@ def next_fee_sats(
 
     A backend's estimate counts up to a tenth of the coin. Only blocks that pass take the fee further, up to half.
     """
-    most_sats = locked.sats // 2
-    urgent_sats = most_sats >> max(0, offer.timeout - height - _LAST_BLOCKS)
-    bid_sats = max(CLAIM_VSIZE, min(wanted_sats, locked.sats // 10), urgent_sats)
-    if last is None:
-        return bid_sats
-    least_sats = last.fee_sats + CLAIM_VSIZE  # BIP 125
-    if height - last.height >= _PATIENCE_BLOCKS:
-        bid_sats = min(most_sats, max(bid_sats, least_sats, last.fee_sats * 5 // 4))
-    return bid_sats if bid_sats >= least_sats and height != last.height else last.fee_sats
+    ladder = Ladder(_CLAIM_WEIGHT, max(CLAIM_VSIZE, locked.sats // 2))
+    bid = None if last is None else Bid(last.fee_sats, height - last.height)
+    fee_sats = ladder.next_sats(min(wanted_sats, locked.sats // 10), bid, offer.timeout - height)
+    return fee_sats or min(ladder.cap_sats, last.fee_sats if last else CLAIM_VSIZE)
 
 
 def claim_tx(coin: Outpoint, paid_sats: int, script: bytes) -> Tx:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, replace
+from typing import ClassVar
 
 from assent._client.addresses.addresses import check_may_hand_out
 from assent._client.channels.host_link import host_link
@@ -29,8 +30,9 @@ from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.waiting import has_service
 from assent._client.payments.wording import msats
-from assent.events import Event
+from assent.events import Event, Level
 from cluster.errors import Refused, UsageError, one_line
 from cluster.io.walletdb.provider import ask_reverse
 from cluster.protocol.records.loop_outs import LoopOffer, LoopOutRecord
@@ -38,7 +40,7 @@ from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["LoopOutPlanned", "LoopWish", "start_loop_out"]
+__all__ = ["LoopOutPlanned", "LoopOutUnserved", "LoopWish", "start_loop_out"]
 
 _SPARE_FEE_MSAT = 5_000
 
@@ -87,6 +89,19 @@ class LoopOutPlanned(Event, frozen=True):
             f"  cost about {sats(self.cost_sats)}: provider {sats(offer.amount_sats - offer.lockup_sats)}, routing "
             f"at most {msats(self.max_fee_msat)}, mining {sats(offer.claim_fee_sats)} or more if fees rise\n"
             "  this takes 12 blocks or more; keep this command or `assent run` running, or the amount can be lost"
+        )
+
+
+class LoopOutUnserved(Event, frozen=True):
+    """A loop out is about to start while no wallet service runs."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return the risk, and how to avoid it."""
+        return (
+            "warning: no wallet service is running, so nobody raises the claim's fee once this command ends, and the "
+            "whole amount can then be lost; start one with `assent service run --background`"
         )
 
 
@@ -163,6 +178,8 @@ def _plan(
     plan = LoopOutPlanned(invoice.payee_name, offer, cap_msat)
     _check_cost(plan, wish)
     wallet.progress(plan)
+    if not has_service(wallet):
+        wallet.progress(LoopOutUnserved())
     return offer, replace(order, max_fee_msat=cap_msat, note=order.note or "loop out")
 
 
