@@ -115,15 +115,18 @@ class Node(ControlledNode):
         """Propose a policy: the path of its file, or its text of several lines. `wallet` limits it to one wallet.
 
         A tighter policy applies at once. A looser one raises Waiting with the code `policy-change-pending`, and
-        applies by itself after the consents and the cooldown that the active policy requires.
+        applies by itself after the consents and the cooldown that the active policy requires. Without `wallet`, a
+        change of the rescue is also proposed for channel wallets with the same address or none; see `changes`.
         """
+        from assent._device.policies.setting import set_at_running_node
+
         check_type((os.PathLike, str, Texts), texts=texts)
         check_type(str, wallet=wallet)
         if isinstance(texts, str) and "\n" in texts:
             texts = read_profile_text(texts, self.datadir.network)
         elif not isinstance(texts, Texts):
             texts = read_profile_files(Path(texts), None, self.datadir.network)
-        result = super().set_policy(texts, signer or self._signer(), wallet=wallet)
+        result, _ = set_at_running_node(ControlledNode(self.datadir), texts, wallet, signer or self._signer())
         if result.change is not None:
             raise change_waits(result.change)
         return result

@@ -30,7 +30,7 @@ from assent._device.channels.checks import (
 )
 from assent._device.checklist import Check, open_checks
 from assent._device.monitoring.readings import stopped_parts
-from assent._device.policies.own_addresses import wallet_with
+from assent._device.policies.policy_checks import copy_problems, rescue_problems
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
 from assent._device.policies.vacancies import vacancies_in
@@ -58,7 +58,7 @@ from cluster.process.party import opened
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.backup_channels import channels_in
-from policy.linting.losses import Can, abilities, single_losses
+from policy.linting.losses import single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
 
@@ -92,6 +92,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_node(Node(datadir), config, progress)
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
+        problems += copy_problems(Node(datadir))
     elif config.role == "client":
         problems += client_problems(datadir)
     problems += [problem for problem in host_problems(datadir) if problem not in problems]
@@ -296,7 +297,7 @@ def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
     for view in views:
         for lock in single_losses(view.membership, now_ms=wall_ms()):
             yield Problem(ProblemCode.SINGLE_LOSS, f"wallet {view.name}: {lock.text}", lock.mend)
-        yield from _check_rescue(node, view)
+        yield from rescue_problems(node, view)
         if view.membership.unknown:
             yield Problem(
                 ProblemCode.LOSSES_UNCHECKED,
@@ -306,22 +307,6 @@ def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
             )
     if views and len(coordinators := views[0].roster.coordinators) == 1:
         progress(losses.OnlyCoordinator(coordinators[0].name))
-
-
-def _check_rescue(node: Node, view: losses.WalletView) -> Iterator[Problem]:
-    fix = (
-        "run `assent policy upgrade --rescue-to ADDRESS` on each device (on a phone, use Limits), with an "
-        "address of another wallet; for a policy of your own, see `assent pages rescue-everything`"
-    )
-    rescue = abilities(view.membership, now_ms=wall_ms()).rescue
-    if not view.profile.rescue_scripts and not view.profile.receive_only.value:
-        text = f"wallet {view.name} has no rescue address at this node, so it cannot be swept in an emergency"
-        yield Problem(ProblemCode.NO_RESCUE, text, fix)
-    elif rescue.can is Can.NO:
-        yield Problem(ProblemCode.NO_RESCUE, f"wallet {view.name} cannot be rescued ({rescue.why})", fix)
-    elif any(wallet_with(script, node, view.name) for script in view.profile.rescue_scripts):
-        text = f"the rescue address of wallet {view.name} is one of its own, so a rescue would save nothing"
-        yield Problem(ProblemCode.NO_RESCUE, text, fix)
 
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:

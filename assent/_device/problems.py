@@ -35,6 +35,7 @@ class ProblemCode(StrEnum):
     BACKUP_COPY_OUTDATED = "copy-outdated"
     SINGLE_LOSS = "single-loss"
     NO_RESCUE = "no-rescue"
+    COPIED_RULES_DIFFER = "copied-rules-differ"
     VACANT_ROLE = "vacant-role"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
@@ -97,6 +98,7 @@ _REMINDERS = {
     ProblemCode.CLOCK_IN_DOUBT,
     ProblemCode.BACKUP_COPY_OUTDATED,
     ProblemCode.NO_RESCUE,
+    ProblemCode.COPIED_RULES_DIFFER,
     ProblemCode.LOSSES_UNCHECKED,
     ProblemCode.NO_DRILL,
     ProblemCode.NO_DEPOSIT,

@@ -145,7 +145,17 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     before, after = judge.profiles.read(old), judge.profiles.read(new)
     destinations = destinations_between(before, after, f"{old.text}\n{old.base}", f"{new.text}\n{new.base}")
     review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
+    if place == NO_WALLET and before.rescue_scripts != after.rescue_scripts:
+        warnings += tuple(_other_rescues(node, judge, after))
     return replace(review, replaces=place in node.policies.own.pending, warnings=warnings)
+
+
+def _other_rescues(node: Node, judge: PolicyJudge, new: Profile) -> Iterator[str]:
+    """Yield a warning for each wallet that a change of the node's rescue address does not reach."""
+    for wallet_id, wallet in node.keygen.wallets.items():
+        own = judge.profiles.profile_for(wallet_id) if wallet_id in judge.profiles.kept else None
+        if own is not None and own.rescue_scripts != new.rescue_scripts:
+            yield f"wallet {wallet.charter.name} has a policy of its own, so change the rescue address there too"
 
 
 def _review_change(node: Node, judge: PolicyJudge, change_id: bytes, skip: int) -> PolicyReview:

@@ -37,13 +37,14 @@ __all__ = [
     "PolicyCompared",
     "PolicyPitfall",
     "StoredPolicyInvalid",
+    "Unlock",
     "active_policy",
     "active_texts",
     "change_waits",
     "compare_with_active",
     "policy_for",
     "removes_rescue",
-    "set_policy",
+    "set_at_stopped_node",
     "simulate",
     "warn_of_pitfalls",
 ]
@@ -149,25 +150,6 @@ def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: P
     return profiles.weigh(texts, NO_WALLET)
 
 
-def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress) -> PolicySet:
-    """Propose a profile as the node's policy. A tighter one applies at once; a looser one is left pending.
-
-    If the node is stopped, raises StateError for a profile that is looser or that applies to a single wallet.
-    """
-    node = Node(datadir)
-    warn_of_pitfalls(datadir, texts, progress)
-    if not node.is_running():
-        return _set_at_stopped_node(datadir, texts, wallet, unlock, progress)
-    seed = unlock(datadir)
-    identity = seed.keys(datadir.network).identity()
-    seed.wipe()
-    result = node.set_policy(texts, identity.sign, wallet=wallet)
-    progress(PolicyCompared(result.direction, result.changes))
-    if result.replaced:
-        progress(CooldownRestarted(result.replaced))
-    return result
-
-
 def has_only_electrum(datadir: DataDir) -> bool:
     """Return True if a node's config.yaml is valid, and its chain backends are all Electrum servers."""
     with suppress(ClusterError):
@@ -245,7 +227,7 @@ def _stored_texts(datadir: DataDir, wallet: str) -> Texts | None:
     return None if record is None else texts_of(record)
 
 
-def _set_at_stopped_node(
+def set_at_stopped_node(
     datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress
 ) -> PolicySet:
     """Set the policy of a stopped node, unless the new profile is looser than the active one.

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Literal
 
@@ -11,6 +13,9 @@ from msgspec import Struct, structs
 
 from assent._client.members.boards import present_roster
 from assent._device.policies.allow_payee import own_changes
+from assent._device.policies.channel_policies import PolicyState, channel_policies, policy_state
+from assent._device.policies.channel_rescues import ChannelRescue, RescuePlan, plan_rescues, propose_rescue
+from assent._device.policies.copied_rules import Copied, rescue_addresses, with_copies, with_rescue_to
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
@@ -22,7 +27,13 @@ from assent.events import Event, Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
-from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
+from cluster.features.pairing.policy_upgrade import (
+    Choices,
+    Upgrade,
+    is_outdated,
+    possible_upgrades,
+    upgrade_of,
+)
 from cluster.features.pairing.protocol.set_ups import is_plain_address
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
@@ -47,6 +58,8 @@ __all__ = [
     "report_upgrade",
     "write_upgrade",
 ]
+
+_CHANNELS = "channels"
 
 
 class UpgradeAvailable(Event, frozen=True):
@@ -73,6 +86,7 @@ class PolicyUpgrade(Struct, frozen=True):
         text: the new policy.
         older: a warning about air-gapped signers before release 14, or None if they can read the new policy.
         file: the file to which it was written, if any.
+        channel_wallets: what a change of the rescue means for the channel wallets that have a policy of their own.
     """
 
     state: Literal["current", "available", "pending", "active"]
@@ -87,6 +101,7 @@ class PolicyUpgrade(Struct, frozen=True):
     change: ChangeShown | None = None
     file: str | None = None
     older: str | None = None
+    channel_wallets: tuple[ChannelRescue, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +109,7 @@ class UpgradePlan:
     """A prepared upgrade.
 
     Attributes:
-        replaces_pending: another change is pending. The upgrade includes it, and its wait starts again.
+        replaces_pending: another change is pending. A looser upgrade includes it, and its wait starts again.
         missing: the consents that the change needs and that nobody in the roster can give, or "".
     """
 
@@ -103,6 +118,12 @@ class UpgradePlan:
     wallet: str
     replaces_pending: bool
     missing: str
+    rescues: tuple[RescuePlan, ...] = ()
+
+    @property
+    def has_proposals(self) -> bool:
+        """True if there is a new policy to propose, for any wallet."""
+        return self.upgrade.state == "available" or any(plan.texts is not None for plan in self.rescues)
 
     def check(self, *, force: bool) -> None:
         """Raise unless the upgrade may be proposed. `force` accepts the loss of what it drops."""
@@ -120,8 +141,12 @@ class UpgradePlan:
             )
 
 
-def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan:
+def plan_upgrade(
+    datadir: DataDir, wallet: str, choices: Choices, copied: Collection[Copied] = ()
+) -> UpgradePlan:
     """Work out the upgrade of a running or stopped node's policy, without changing anything.
+
+    A channel wallet keeps its tiers. It gets the rescue address in `choices`, and the `copied` rules of the node.
 
     Raises:
         UsageError: `choices` is invalid or must say more.
@@ -129,14 +154,51 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
     node = Node(datadir)
     if choices.rescue_to:
         _check_rescue_address(choices.rescue_to, node, wallet)
-    is_running = node.is_running()
-    roster = _policy_roster(roster_at(datadir), datadir)
-    active = active_texts(datadir, wallet)
-    pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
-    latest = active if pending is None else _proposed_texts(node, pending, active)
-    found = upgrade_of(latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices)
-    texts, is_new = replace(latest, text=found.text), found.text != latest.text
-    old = profile_of(active)
+    roster, state = _policy_roster(roster_at(datadir), datadir), policy_state(node, wallet)
+    is_channel_wallet = bool(wallet) and wallet in channel_policies(node)
+    if copied and (not is_channel_wallet or choices.set_up):
+        raise UsageError(
+            "--copy needs a running node, --wallet with a channel wallet that has a policy of its own, and no --set-up",
+            code="conflicting-options",
+        )
+    arguments = state.latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices
+    if is_channel_wallet and (copied or not possible_upgrades(*arguments)):
+        return _plan(wallet, state, roster, *_channel_upgrade(datadir, state, choices.rescue_to, copied))
+    found = upgrade_of(*arguments)
+    plan = _plan(wallet, state, roster, found, replace(state.latest, text=found.text))
+    rescues = () if wallet else tuple(plan_rescues(node, plan.texts, is_named=bool(choices.rescue_to)))
+    upgrade = structs.replace(plan.upgrade, channel_wallets=tuple(rescue.shown for rescue in rescues))
+    return replace(plan, upgrade=upgrade, rescues=rescues)
+
+
+def _channel_upgrade(
+    datadir: DataDir, state: PolicyState, rescue_to: str, copied: Collection[Copied]
+) -> tuple[Upgrade, Texts]:
+    address = rescue_to and parse_rescue(rescue_to, datadir.network)
+    try:
+        texts = state.edited(partial(_channel_texts, active_texts(datadir, ""), address, copied))
+        remaining = set(rescue_addresses(profile_of(texts)))
+    except SettingsError as error:
+        raise UsageError(
+            f"this node's rules do not fit that wallet's policy ({error}); change it with `assent policy set`",
+            code="invalid-policy",
+        ) from None
+    before = rescue_addresses(profile_of(state.latest)) if address or Copied.RESCUE in copied else []
+    dropped = tuple(f"rescue.to: {old}" for old in before if old not in remaining)
+    return Upgrade("", "", _CHANNELS, texts.text, dropped=dropped), texts
+
+
+def _channel_texts(own: Texts, address: str, copied: Collection[Copied], texts: Texts) -> Texts:
+    if address and not profile_of(texts).rescue_scripts:  # it takes the node's fee and approvers
+        copied = {*copied, Copied.RESCUE}
+    texts = with_copies(texts, own, copied)
+    return with_rescue_to(texts, [address]) if address else texts
+
+
+def _plan(wallet: str, state: PolicyState, roster: Roster, found: Upgrade, texts: Texts) -> UpgradePlan:
+    pending = state.pending
+    is_new = (texts.text, texts.base) != (state.latest.text, state.latest.base)
+    old = profile_of(state.active)
     new = _checked(texts, old, roster)
     diff = compare(old, new)
     loosens = diff.direction.value in {"looser", "both"}
@@ -159,14 +221,22 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
 
 def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:
     """Propose the upgrade to a running node. Call `plan.check` first."""
-    result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
-    return structs.replace(
-        plan.upgrade, state="active" if result.in_force else "pending", change=result.change
-    )
+    upgrade = plan.upgrade
+    if upgrade.state == "available":
+        result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
+        upgrade = structs.replace(
+            upgrade, state="active" if result.in_force else "pending", change=result.change
+        )
+    rescues = tuple(propose_rescue(node, rescue, signer) for rescue in plan.rescues)
+    return structs.replace(upgrade, channel_wallets=rescues)
 
 
 def write_upgrade(plan: UpgradePlan, file: Path) -> PolicyUpgrade:
     """Write the new policy to `file`, unless it is there already. Call `plan.check` first."""
+    if plan.upgrade.recognised == _CHANNELS and plan.texts.base:
+        raise UsageError(
+            "this policy has a base, so it needs two files; leave out --out", code="conflicting-options"
+        )
     data = plan.texts.text.encode()
     if not file.is_file() or file.read_bytes() != data:
         write_private(file, data, replace=False)
@@ -188,11 +258,6 @@ def _policy_roster(roster: Roster, datadir: DataDir) -> Roster:
     """Return the roster for which this node's ready policy was made: the first, unless the node joined later."""
     name = read_config(datadir).name
     return roster.first if any(node.name == name for node in roster.first.nodes) else roster
-
-
-def _proposed_texts(node: Node, pending: ChangeShown, active: Texts) -> Texts:
-    proposed = node.change_texts(pending.id)
-    return Texts(proposed.text, proposed.base, active.payees)
 
 
 def _check_rescue_address(address: str, node: Node, wallet: str) -> None:

@@ -13,9 +13,9 @@ from assent._device.policies.policies import (
     change_waits,
     compare_with_active,
     removes_rescue,
-    set_policy,
 )
 from assent._device.policies.profile_files import profile_of, read_profile_files
+from assent._device.policies.setting import set_policy
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
@@ -53,7 +53,8 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
     the current policy: consent from other owners or approvers, and a waiting period (cooldown).
     It replaces any pending change, even an identical one, and the cooldown starts again.
 
-    The node stores a copy of FILE, so later edits to the file have no effect.
+    The node stores a copy of FILE, so later edits to the file have no effect. Without --wallet, a running node also
+    proposes a change of the rescue for each channel wallet that has the same rescue address or none.
 
     \b
     Examples:
@@ -67,15 +68,19 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
             "again takes the cooldown. To keep it, press Ctrl-C.",
             Level.WARNING,
         )
-    result = set_policy(datadir, texts, wallet, partial(unlock_node, call), call.output.report)
+    result, rescues = set_policy(datadir, texts, wallet, partial(unlock_node, call), call.output.report)
+    for rescue in rescues:
+        call.output.talk(rescue.describe(), Level.WARNING)
+    others = {"channel_wallets": rescues} if rescues else {}
     if result.change is not None:
-        call.output.give({"in_force": False, "change": result.change}, result.change.id)
+        call.output.give({"in_force": False, "change": result.change, **others}, result.change.id)
         raise change_waits(result.change)
     facts = {
         "digest": result.digest,
         "in_force": True,
         "version": result.version,
         "direction": result.direction,
+        **others,
     }
     call.output.give(
         facts, call.output.styled(f"in force: version {result.version}, {result.digest}", Level.APPROVAL)

@@ -6,9 +6,16 @@ from pathlib import Path
 
 import click
 
+from assent._device.policies.copied_rules import Copied
 from assent._device.policies.differences import difference_lines
 from assent._device.policies.policies import change_waits
-from assent._device.policies.upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
+from assent._device.policies.upgrade import (
+    PolicyUpgrade,
+    UpgradePlan,
+    plan_upgrade,
+    propose_upgrade,
+    write_upgrade,
+)
 from assent._device.policies.upgrade_words import edit_words
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
@@ -34,6 +41,12 @@ __all__ = ["policy_upgrade"]
     help="Address in another wallet of yours, to which `assent rescue` may sweep the funds in an emergency.",
 )
 @click.option(
+    "--copy",
+    type=click.Choice([part.value for part in Copied]),
+    multiple=True,
+    help="Copy these rules of the node's own policy to the channel wallet that --wallet names. Can be repeated.",
+)
+@click.option(
     "--set-up",
     type=click.Choice(list(EARLIER_SET_UPS)),
     help="The wallet's set-up, if this node's policy does not tell.",
@@ -52,6 +65,7 @@ def policy_upgrade(
     wallet: str,
     dry_run: bool,
     rescue_to: str,
+    copy: tuple[str, ...],
     set_up: str | None,
     spare: str,
     force: bool,
@@ -62,7 +76,8 @@ def policy_upgrade(
 
     Your payees, rescue address and own edits are kept. If something cannot be kept, the command names it and
     stops. Like any looser policy, the new one waits for consents and a cooldown. Run the command on each node;
-    repeating it is harmless.
+    repeating it is harmless. Without --wallet, a new rescue is also proposed for each channel wallet that has the
+    same rescue address or none.
 
     \b
     Examples:
@@ -71,11 +86,11 @@ def policy_upgrade(
       assent policy upgrade --out upgraded.yaml
     """
     node = Node(call.locate())
-    plan = plan_upgrade(node.datadir, wallet, Choices(set_up or "", spare, rescue_to))
+    plan = plan_upgrade(node.datadir, wallet, Choices(set_up or "", spare, rescue_to), [*map(Copied, copy)])
     result = plan.upgrade
     call.output.talk(call.output.amounts("\n".join(_lines(result))))
-    if dry_run or result.state == "current":
-        call.output.give(result, _OUTCOMES[result.state])
+    if dry_run or (result.state == "current" and not result.channel_wallets):
+        call.output.give(result, _OUTCOMES["available" if plan.has_proposals else result.state])
         return
     plan.check(force=force)
     if out is not None:
@@ -85,18 +100,41 @@ def policy_upgrade(
         )
         call.output.give(result, str(out))
         return
-    if result.state == "available":
-        _require_running(node)
-        if plan.replaces_pending:
-            call.output.talk(
-                "Another change is pending here. The upgrade includes it, and its wait starts again."
-            )
-        confirm(call, "Propose it?", "not upgraded", skip=yes)
-        result = propose_upgrade(node, plan, owner_signer(call, node))
-    if result.change is not None:
-        call.output.give(result, result.change.id)
-        raise change_waits(result.change)
-    call.output.give(result, call.output.styled(_OUTCOMES[result.state], Level.APPROVAL))
+    _give(call, _propose(call, node, plan, yes=yes) if plan.has_proposals else result)
+
+
+def _propose(call: Call, node: Node, plan: UpgradePlan, *, yes: bool) -> PolicyUpgrade:
+    _require_running(node)
+    if plan.replaces_pending and plan.upgrade.direction == "tighter":
+        call.output.talk(
+            "Another change is pending here. This tightening ends it, so propose it again afterwards."
+        )
+    elif plan.replaces_pending:
+        call.output.talk(
+            "Another change is pending here. The upgrade includes it, and its wait starts again."
+        )
+    confirm(call, "Propose it?", "not upgraded", skip=yes)
+    result = propose_upgrade(node, plan, owner_signer(call, node))
+    for rescue in result.channel_wallets:
+        if rescue.change is not None:
+            call.output.talk(rescue.describe())
+    return result
+
+
+def _give(call: Call, result: PolicyUpgrade) -> None:
+    """Print the result. Raise if the change of any wallet has failed or waits."""
+    for rescue in result.channel_wallets:
+        if rescue.state == "failed":
+            own = change_waits(result.change) if result.change else _OUTCOMES[result.state]
+            raise StateError(f"{rescue.describe()}; for the other wallets, {own}", code="rescue-not-copied")
+    change = result.change or next(
+        (rescue.change for rescue in result.channel_wallets if rescue.change), None
+    )
+    call.output.give(
+        result, change.id if change else call.output.styled(_OUTCOMES[result.state], Level.APPROVAL)
+    )
+    if change is not None:
+        raise change_waits(change)
 
 
 _OUTCOMES = {
@@ -114,6 +152,7 @@ def _lines(upgrade: PolicyUpgrade) -> list[str]:
         lines += [f"kept: {one_line(edit_words(edit))}" for edit in upgrade.kept]
         lines += [f"DROPPED: {one_line(edit_words(edit))}" for edit in upgrade.dropped]
         lines += [f"note: {note}" for note in (upgrade.older, upgrade.if_lost) if note]
+    lines += [rescue.describe() for rescue in upgrade.channel_wallets]
     return (
         lines
         if upgrade.has_rescue

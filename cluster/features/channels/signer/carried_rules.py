@@ -10,9 +10,9 @@ from policy.profile.profile import Profile, Tier
 from policy.profile.values import Destinations
 from policy.profile.wording import duration
 
-__all__ = ["with_own_rules"]
+__all__ = ["BASE_NAME", "approvers_of", "needed_lists", "pays_anyone", "with_own_rules", "words_in"]
 
-_BASE_NAME = "channels-base"
+BASE_NAME = "channels-base"
 
 
 def with_own_rules(built_in: str, own: Profile, texts: Texts) -> Texts:
@@ -24,9 +24,9 @@ def with_own_rules(built_in: str, own: Profile, texts: Texts) -> Texts:
     values = _carried(built_in, own, read_values(texts.text), used)
     if own.base is None:
         return Texts(write_values(values, [built_in]), "", texts.payees)
-    base = _carried(built_in, own.base, read_values(texts.base), used) | {"name": _BASE_NAME}
+    base = _carried(built_in, own.base, read_values(texts.base), used) | {"name": BASE_NAME}
     values.pop("chain", None)  # only one file may name oracles
-    values["extends"] = _BASE_NAME
+    values["extends"] = BASE_NAME
     return Texts(write_values(values, [built_in]), write_values(base, [built_in]), texts.payees)
 
 
@@ -35,11 +35,11 @@ def _carried(built_in: str, layer: Profile, written: Section, used: set[str]) ->
     values = read_values(built_in) | {
         key: written[key] for key in ("zone", "deny", "rescue") if key in written
     }
-    used.update(_words([written.get("deny"), written.get("rescue")]))
+    used.update(words_in([written.get("deny"), written.get("rescue")]))
     for key in ("lists", "coins"):
-        if isinstance(lists := written.get(key), dict) and (needed := _needed(lists, used)):
+        if isinstance(lists := written.get(key), dict) and (needed := needed_lists(lists, used)):
             values[key] = needed
-    if ask := _approvers(layer):
+    if ask := approvers_of(layer):
         tiers = values["tiers"]
         assert isinstance(tiers, list)
         assert isinstance(tiers[-1], dict)
@@ -47,22 +47,24 @@ def _carried(built_in: str, layer: Profile, written: Section, used: set[str]) ->
     return values
 
 
-def _needed(lists: Section, used: set[str]) -> Section:
+def needed_lists(lists: Section, used: set[str]) -> Section:
+    """Return the lists that are named in `used`, and add what they include to `used`."""
     for name in reversed(lists):  # a list can include only earlier ones
         if name in used:
-            used.update(_words(lists[name]))
+            used.update(words_in(lists[name]))
     return {name: items for name, items in lists.items() if name in used}
 
 
-def _words(value: Value) -> Iterator[str]:
+def words_in(value: Value) -> Iterator[str]:
+    """Yield every string in a value."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, list | dict):
         for item in value.values() if isinstance(value, dict) else value:
-            yield from _words(item)
+            yield from words_in(item)
 
 
-def _approvers(layer: Profile) -> Section:
+def approvers_of(layer: Profile) -> Section:
     """Return an `ask` that demands all that the tiers of one file do, or {} if none of them asks approvers.
 
     Approvers of some payees are left out if others can pay anyone any amount. The owner is asked too, unless the
@@ -70,7 +72,7 @@ def _approvers(layer: Profile) -> Section:
     """
     open_tier = next(filter(_takes_all, layer.tiers), None)
     tiers = [tier for tier in layer.tiers if not _only_rescues(tier, layer)]
-    asks = [tier.then.ask for tier in tiers if tier.then.ask and (open_tier is None or _pays_anyone(tier))]
+    asks = [tier.then.ask for tier in tiers if tier.then.ask and (open_tier is None or pays_anyone(tier))]
     # The highest count of a role stays.
     people: Section = dict(sorted(group for ask in asks for group in ask.people.groups))
     distinct = max((ask.distinct for ask in asks), default=0)
@@ -87,14 +89,15 @@ def _approvers(layer: Profile) -> Section:
     return {key: value for key, value in merged.items() if value}
 
 
-def _pays_anyone(tier: Tier) -> bool:
+def pays_anyone(tier: Tier) -> bool:
+    """Return True if a tier is not restricted to certain payees."""
     payees = (clause.value for clause in tier.clauses if clause.key == "pays_only")
     return all(isinstance(to, Destinations) and to.anyone for to in payees)
 
 
 def _takes_all(tier: Tier) -> bool:
     has_conditions = tier.unless or tier.limits or any(clause.key != "pays_only" for clause in tier.clauses)
-    return _pays_anyone(tier) and not has_conditions
+    return pays_anyone(tier) and not has_conditions
 
 
 def _only_asks(tier: Tier) -> bool:
