@@ -35,6 +35,7 @@ _VERDICTS = ("approved by the policy", "needs an approval", "must wait", "refuse
 _ROUTINE = {
     "clock",
     "boot",
+    "kept-reply",
     "channel-entry",
     "channel-state",
     "channel-htlcs",

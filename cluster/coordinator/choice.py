@@ -11,7 +11,7 @@ honest nodes form such a quorum, so it is found even if each of them distrusts s
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
@@ -33,6 +33,9 @@ PREFERENCE_MS = 1_000
 class QuorumSelector:
     """Selects the quorum for a request's next signing session."""
 
+    is_uninformed: Callable[[Job, bytes, Now], bool]
+    """Returns True for a node that may lack a rejection which covers a request. The coordinator sets this."""
+
     def __init__(self, roster: Roster, presence: Presence) -> None:
         self._roster = roster
         self._presence = presence
@@ -41,7 +44,11 @@ class QuorumSelector:
         """Yield lists of nodes to pick signers from, best first. The first list has the responsive nodes that
         approved the request, and later lists add approving nodes that failed in earlier sessions.
         """
-        approving = [node for node in job.approving(now) if self._may_sign(job, node)]
+        approving = [
+            node
+            for node in job.approving(now)
+            if self._may_sign(job, node) and not self.is_uninformed(job, node, now)
+        ]
         responsive = [
             node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
         ]
@@ -69,7 +76,9 @@ class QuorumSelector:
         nodes = [
             node
             for node in job.approving(now)
-            if node not in without and self._presence.serves(node, now.monotonic_ms)
+            if node not in without
+            and self._presence.serves(node, now.monotonic_ms)
+            and not self.is_uninformed(job, node, now)
         ]
         return choose([self._candidate(job, node, set()) for node in nodes], least) or ()
 

@@ -24,6 +24,7 @@ from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.refusals import RefusalKeeper
+from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.relayed_tails import has_tail
 from cluster.coordinator.relays import (
     ClockForwarder,
@@ -116,7 +117,11 @@ class Coordinator:
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
-        self.people = PeopleHandler(roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox)
+        self.rejections = RejectionKeeper(roster, self.keygen.wallets, self.signing.look_again)
+        self.signing.choice.is_uninformed = self.rejections.is_uninformed
+        self.people = PeopleHandler(
+            roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox, self.rejections.store
+        )
         self.signing.sessions.send_rejections = self.people.send_rejections
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self._queries = QueryHandler(
@@ -144,6 +149,7 @@ class Coordinator:
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self.parts.add(self.refusals)
+        self.parts.add(self.rejections)
         self._route()
         self.parts.load_needed()
         for record, head in records.standing():
@@ -360,6 +366,8 @@ class Coordinator:
             self._rest.disturb()
             turn.send(Kind.HELLO, header.sender, self._own_hello(turn), session_id=REVISION)
         self.members.refuse_too_old(header.sender, turn)
+        if self.roster.role_of(header.sender) == "node":
+            self.rejections.sync.heard(header, turn.now.monotonic_ms)
 
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Exchange links and statements with a removed node that a resharing still needs, and ignore all else."""

@@ -17,6 +17,7 @@ from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.news import send_proposal
 from cluster.coordinator.node_calls import traffic_of
 from cluster.coordinator.presence import Presence
+from cluster.coordinator.rejections import may_cover
 from cluster.coordinator.send_queues import SendQueues
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, Backoff
@@ -37,10 +38,12 @@ from cluster.protocol.messages.kinds import (
     Status,
     StatusQuery,
 )
+from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.requests.rejections import RejectionStore
 from cluster.protocol.roster.roster import Roster
 
 MAX_REPLIES = 16
@@ -70,7 +73,13 @@ class PeopleHandler:
     """The part of the coordinator that handles approvers' queries and replies."""
 
     def __init__(
-        self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Keygens, mailbox: Mailbox
+        self,
+        roster: Roster,
+        presence: Presence,
+        jobs: Jobs,
+        wallets: Keygens,
+        mailbox: Mailbox,
+        rejections: RejectionStore,
     ) -> None:
         self._roster = roster
         self._presence = presence
@@ -78,6 +87,7 @@ class PeopleHandler:
         self._wallets = wallets
         self._signing_replies = SigningReplies(presence)
         self._mailbox = mailbox
+        self._rejections = rejections
         self._relays = SendQueues()
         self._ended_at_ms: dict[bytes, int] = {}
         self._checked_at_ms: int | None = None
@@ -154,6 +164,8 @@ class PeopleHandler:
         old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
         if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
             turn.store(ApproverReplyRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
+            if self._roster.counts_in(message.header.sender, job.wallet_id):
+                self._rejections.keep(PassedReply(job.request, message.signed), turn)
             self.send_votes(
                 job, job.client, turn
             )  # ahead of the outcome, after which the client stops listening
@@ -284,7 +296,8 @@ class PeopleHandler:
     def send_rejections(self, approved: Job, node: bytes, turn: Turn) -> None:
         """Send a node that is about to sign the rejections that still wait for it, whatever its windows.
 
-        Those of other requests count too, since a rejection covers its transaction and its payees.
+        Those of other requests count too, since a rejection covers its transaction and its payees. This is all
+        that a node gets which does not read `Rejections`.
         """
         for request_id, replies in self._replies.items():
             job = self._jobs.whole.get(request_id)
@@ -294,7 +307,9 @@ class PeopleHandler:
                 continue  # the node did not take this request
             for reply in replies.values():
                 is_due = node not in reply.backoffs or reply.backoffs[node].is_due(turn.now.monotonic_ms)
-                is_unsent = node not in reply.receipts and (job is approved or is_due)
+                is_unsent = node not in reply.receipts and (
+                    is_due or may_cover(job.request, job.subject.spend_id, approved.subject)
+                )
                 # A proposal would open a closed request at a node that never had it.
                 is_known = node in job.verdicts or job.state != State.CLOSED
                 if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):

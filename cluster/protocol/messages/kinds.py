@@ -86,6 +86,7 @@ from cluster.protocol.messages.people import (
     OpenRequest,
     PersonReceipt,
     PersonRelay,
+    Rejections,
     WalletShown,
 )
 from cluster.protocol.messages.policies import (
@@ -203,6 +204,7 @@ class Kind(IntEnum):
     PERSON_RECEIPT = 42
     OPEN_LIST = 43
     WALLET_SHOWN = 44
+    REJECTIONS = 45
     POLICY_CHANGE = 50
     POLICY_CONSENT = 51
     POLICY_ENDED = 52
@@ -306,7 +308,7 @@ Body = (
     | Gone | Busy | Withdraw | PartlySigned | Cosigned
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
-    | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
+    | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
     | PayeeProposal | PayeeReply | PayeeReport | Payees
     | ClockAsk | ClockReply | ClockRelay
@@ -510,6 +512,7 @@ KINDS: dict[Kind, KindRule] = {
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"
     ),
     Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "the approver's reply", "replaces the older one"),
+    Kind.REJECTIONS: _rule(Rejections, _LARGE, "node coordinator", "the replies", "another answer"),
     Kind.OPEN_LIST: _rule(OpenList, _MEDIUM, "coordinator", "nothing", "replaces the older one"),
     Kind.WALLET_SHOWN: _rule(WalletShown, 108 * 1024, "coordinator", "the acknowledgements", "is ignored"),
 }

@@ -7,13 +7,16 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.tails import Extensible
-from cluster.protocol.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
+from cluster.protocol.messages.types import Ack, Bytes16, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
 """The most wallets in one OpenList message."""
 
 MAX_ACKS = 128
 """The most acknowledgements of a wallet, one per member."""
+
+MAX_OFFERED, MAX_PASSED_REPLIES = 1_024, 32
+"""The most ids in each list of a Rejections message, and the most replies in it."""
 
 
 class ApproverReply(Extensible, frozen=True):
@@ -41,6 +44,26 @@ class PersonReceipt(Extensible, frozen=True):
     person: Bytes32
     yes: bool
     said_at_ms: Millis
+
+
+class PassedReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An approver's signed rejection, or the approval that took it back, with the client's request."""
+
+    request: SignedMessage
+    reply: SignedMessage
+
+
+class Rejections(Extensible, frozen=True):
+    """One step in passing on the approvers' rejections of the last 7 days. Only revision 10 and later get it.
+
+    The ids in `offered` are answered with those that are `wanted`, and those with the `replies`. `confirmed` has
+    the ids that the sender has stored, or has read and does not keep.
+    """
+
+    offered: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
+    wanted: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
+    confirmed: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
+    replies: Annotated[tuple[PassedReply, ...], Meta(max_length=MAX_PASSED_REPLIES)]
 
 
 class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.protocol.messages.kinds import Bytes32, Count, Millis, SignedMessage
+from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import Coin, Sats
 from cluster.protocol.records.log import Body
 
@@ -39,3 +40,9 @@ class KeptVerdictRecord(Body, frozen=True):
 
     verdict: SignedMessage
     request: SignedMessage | None
+
+
+class KeptReplyRecord(Body, frozen=True):
+    """An approver's rejection, or the approval that took it back, which a node or coordinator passes on for 7 days."""
+
+    passed: PassedReply

@@ -113,7 +113,12 @@ from cluster.protocol.records.offline import (
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
-from cluster.protocol.records.precedents import ApprovalRecord, KeptVerdictRecord, RefusalRecord
+from cluster.protocol.records.precedents import (
+    ApprovalRecord,
+    KeptReplyRecord,
+    KeptVerdictRecord,
+    RefusalRecord,
+)
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -167,6 +172,7 @@ KINDS: dict[str, type[Body]] = {
     "person-said": ApproverReplyRecord,
     "refusal": RefusalRecord,
     "approval": ApprovalRecord,
+    "kept-reply": KeptReplyRecord,
     "kept-verdict": KeptVerdictRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,

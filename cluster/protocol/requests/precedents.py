@@ -24,6 +24,12 @@ BINDS_MS = 7 * _DAY_MS
 WARNS_MS = 90 * _DAY_MS
 """For how long a refusal is shown with every payment to the same payee."""
 
+MAX_REFUSALS = 128
+"""The most refused requests that are kept for one party."""
+
+MAX_CHANGES = 4
+"""How often a party can renew or take back its refusal of one PSBT. After that the refusal stays."""
+
 Payments = tuple[tuple[bytes, int], ...]
 """Pairs of a payee and an amount in sats. The payee of an invoice is its node, whether by swap or by channel."""
 

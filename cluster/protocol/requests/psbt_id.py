@@ -13,7 +13,7 @@ from curve import tagged_hash
 from taproot import PsbtRefused
 from taproot.framing import read_frame, sized, write_frame
 
-__all__ = ["psbt_id"]
+__all__ = ["psbt_id", "without_signing_fields"]
 
 _SIGNING_FIELDS = frozenset({b"\x14", b"\x1b", b"\x1c"})
 """Input key types: TAP_SCRIPT_SIG (BIP 371), MUSIG2_PUB_NONCE and MUSIG2_PARTIAL_SIG (BIP 373)."""
@@ -26,11 +26,12 @@ def psbt_id(wallet: Wallet, leaf: str, psbt: bytes, tail: Tail = ()) -> bytes:
     The even fields in the request's `tail` count too, so that an approval covers them.
     """
     route = wallet.routes.get(leaf)
-    content = _without_signing_fields(psbt) if route is not None and route.outsiders else psbt
+    content = without_signing_fields(psbt) if route is not None and route.outsiders else psbt
     return bound_id(tagged_hash("assent/psbt", wallet.wallet_id, sized(leaf.encode()), content), tail)
 
 
-def _without_signing_fields(psbt: bytes) -> bytes:
+def without_signing_fields(psbt: bytes) -> bytes:
+    """Return a PSBT without its co-signers' nonces and signatures, and anything else unchanged."""
     try:
         frame = read_frame(psbt)
     except PsbtRefused:  # stored by an earlier release that accepted it; it will never be signed

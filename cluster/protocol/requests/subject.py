@@ -193,7 +193,9 @@ class Subject:
 
     def asked_with(self, client_nonce: bytes) -> Subject:
         """Return a copy of this request whose id is recomputed from `client_nonce`. The PSBT is not reparsed."""
-        return replace(self, request_id=_request_id(self, client_nonce))
+        return replace(
+            self, request_id=request_id_of(self.spend_id, self.client, client_nonce, self.intent, self)
+        )
 
     def finalise(self, signed: Signed) -> bytes:
         """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid."""
@@ -344,19 +346,26 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
     return subject.asked_with(body.client_nonce)
 
 
-def _request_id(subject: Subject, client_nonce: bytes) -> bytes:
-    note = _note_bytes(subject.note)
+def request_id_of(
+    spend_key: bytes,
+    client: bytes,
+    client_nonce: bytes,
+    intent: SignedIntent | None,
+    content: Request | Subject,
+) -> bytes:
+    """Return the id of a request for the spend id `spend_key`, with the note, PSBT and tail of `content`."""
+    note = _note_bytes(content.note)
     plain_id = tagged_hash(
         "assent/request",
-        subject.spend_id,
-        subject.client,
+        spend_key,
+        client,
         client_nonce,
-        NO_ID if subject.intent is None else subject.intent.id,
+        NO_ID if intent is None else intent.id,
         len(note).to_bytes(4, "big"),
         note,
-        subject.psbt,  # in full, with external signers' fields, so that one id means one PSBT
+        content.psbt,  # in full, with external signers' fields, so that one id means one PSBT
     )
-    return bound_id(plain_id, subject.tail)
+    return bound_id(plain_id, content.ext if isinstance(content, Request) else content.tail)
 
 
 def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:

@@ -55,6 +55,7 @@ from cluster.signer.node.keygen import KeygenHandler
 from cluster.signer.node.members import MemberHandler
 from cluster.signer.node.policies import PolicyHandler
 from cluster.signer.node.rebuilding import HoldingHandler
+from cluster.signer.node.rejections import RejectionPasser
 from cluster.signer.node.rescue_gate import RescueGate
 from cluster.signer.node.running_freezes import FreezePasser
 from cluster.signer.node.signing import SigningHandler
@@ -152,6 +153,7 @@ class Handlers:
         self.routers: list[bytes] = []
         """The coordinators that have greeted this node and carry messages for oracles and channels."""
         self.parts: Parts[Any] = Parts(self, features, guard)
+        self.rejections = self.parts.add(RejectionPasser(roster, wallets, self.signing, self.routers))
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None

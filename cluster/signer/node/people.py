@@ -7,10 +7,12 @@ which nodes have it. The coordinator can withhold a reply, but cannot forge it, 
 from __future__ import annotations
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, PersonReceipt, SignedMessage
+from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.requests.rejections import Rejection
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
@@ -50,17 +52,37 @@ class People:
         if not self._roster.counts_in(reply.header.sender, subject.wallet.wallet_id):
             return  # a member of other wallets only must not stop this one's payments
         if self._tickets.people.is_newer(reply):
+            if self._tickets.precedents.rejections.is_taken_back(reply):
+                return
             self._store_reply(ticket, reply, turn)
         self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
 
     def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
         subject, said = ticket.subject, self._said(reply, turn)
         turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, said.policy_ms), ticket.wallet_id)
-        self._apply(subject, said, turn)
+        self._keep(reply, turn)
+        self._apply(subject, turn, said)
 
-    def _apply(self, subject: Subject, said: Said, turn: Turn) -> None:
-        """Note what a reply means for the request's payees, and judge the requests that it concerns again."""
-        if self._tickets.precedents.note_reply(subject, said, turn):
+    def _keep(self, reply: Message, turn: Turn) -> None:
+        """Store a reply with its request, to be passed on, if it is a rejection or takes one back."""
+        precedents, request_id = self._tickets.precedents, reply.header.request_id
+        ticket = self._tickets.whole.get(request_id)
+        request = precedents.stored_request(request_id) if ticket is None else ticket.request
+        if request is not None:
+            precedents.rejections.keep(PassedReply(request, reply.signed), turn)
+
+    def apply_passed(self, subject: Subject, kept: Rejection, turn: Turn) -> None:
+        """Apply a rejection of `subject` that was passed on, and any later approval that this node knows of."""
+        stated = self._tickets.people.stated(subject.spend_id, kept.person)
+        if stated is not None and stated.word.yes:
+            self._keep(stated.letter, turn)
+        replies = self._tickets.precedents.rejections.by_topic[kept.refusal.topic].replies
+        self._apply(subject, turn, *(self._said(stored_message(it.passed.reply), turn) for it in replies))
+
+    def _apply(self, subject: Subject, turn: Turn, *replies: Said) -> None:
+        """Note what replies mean for the request's payees, and judge the requests that they concern again."""
+        are_news = [self._tickets.precedents.note_reply(subject, said, turn) for said in replies]
+        if any(are_news):
             self._verdicts.again_for_payees(subject, turn)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
@@ -85,7 +107,8 @@ class People:
         held = precedents.refused.of_spend(said.party, ended.spend_id)
         is_news = all(old.said_at_ms < said.at_ms for old in held) and (bool(held) or not said.yes)
         if is_news and self._tickets.people.is_newer(reply) and (subject := precedents.read_ended(ended)):
-            self._apply(subject, said, turn)
+            self._keep(reply, turn)
+            self._apply(subject, turn, said)
         # A receipt for a request that is signed or booked would pass for a promise that it is stopped.
         if not said.yes and ended.state in (State.REFUSED, State.CLOSED):
             receipt = PersonReceipt(ended.spend_id, said.party, False, said.at_ms)

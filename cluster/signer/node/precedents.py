@@ -7,6 +7,7 @@ from itertools import chain, islice
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
+from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
@@ -15,7 +16,15 @@ from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.precedents import REPEAT_MS, Precedent, coins_in, most_telling, payments_in
+from cluster.protocol.requests.precedents import (
+    REPEAT_MS,
+    EarlierRefusal,
+    Precedent,
+    coins_in,
+    most_telling,
+    payments_in,
+)
+from cluster.protocol.requests.rejections import RejectionStore
 from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, repeat_code
 from cluster.protocol.requests.request_store import Trace
 from cluster.protocol.requests.subject import Subject, parse_request
@@ -35,10 +44,14 @@ class Precedents:
     def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], log: RecordLog) -> None:
         self._judge, self._wallets, self._log = judge, wallets, log
         self.refused = RefusedPayees()
+        self.rejections = RejectionStore()
+        self.unreadable: set[bytes] = set()
+        """The topics of the rejections whose request this node cannot parse. They cover every payee."""
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
 
     def apply(self, entry: Body) -> None:
         """Note a new or replayed record."""
+        self.rejections.apply(entry)
         match entry:
             case RefusalRecord():
                 self.refused.apply(entry)
@@ -72,18 +85,44 @@ class Precedents:
 
     def read_ended(self, ended: Trace) -> Subject | None:
         """Read a request that has ended from the log, which is slow. Return None if it no longer parses."""
-        wallet, request_id = self._wallets[ended.wallet_id], ended.request_id
+        request = self.stored_request(ended.request_id)
+        try:
+            return (
+                None
+                if request is None
+                else parse_request(self._wallets[ended.wallet_id], stored_message(request))
+            )
+        except BadRequest:
+            return None
+
+    def stored_request(self, request_id: bytes) -> SignedMessage | None:
+        """Return a client's signed request from the log, which is slow, or None."""
         unarchived = (record for record, _ in self._log.standing())
         for record in chain(self._log.find(request_mark(request_id)), unarchived):
             entry = read(record) if record.kind == "request" and request_id in record.body else None
             if isinstance(entry, RequestRecord) and header_of(entry.request.letter).request_id == request_id:
-                try:
-                    return parse_request(wallet, stored_message(entry.request))
-                except BadRequest:
-                    return None
+                return entry.request
         return None
 
     # Lookups.
+
+    def refusals_of(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
+        """Return the refusals of a request's payees, and those of its very transaction, which may pay nobody."""
+        refusals = list(self.refused.concerning(subject))
+        for topic, kept in self.rejections.by_topic.items():
+            body = kept.refusal.body
+            is_same = body.spend_id == subject.spend_id
+            if kept.approval is None and (is_same or topic in self.unreadable):
+                covered = frozenset([subject.spend_id] if is_same else dict(payments_in(subject.spend)))
+                refusals.append(EarlierRefusal(kept.person, body.said_at_ms, 0, covered))
+        return tuple(refusals)
+
+    def has_rejected(self, person: bytes, spend_id: bytes, since_ms: int) -> bool:
+        """Return True if an approver has rejected a spend at or after `since_ms`, and has not taken that back."""
+        times = [record.said_at_ms for record in self.refused.of_spend(person, spend_id) if record.payments]
+        standing = (kept for kept in self.rejections.of_spend(spend_id) if kept.approval is None)
+        times += [kept.refusal.body.said_at_ms for kept in standing if kept.person == person]
+        return any(at_ms >= since_ms for at_ms in times)
 
     def may_concern(self, answered: Subject, other: Subject) -> bool:
         """Return True if a reply to one request may have changed which refusals cover the other."""

@@ -12,14 +12,16 @@ from msgspec import Struct
 
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.precedents import RefusalRecord
-from cluster.protocol.requests.precedents import BINDS_MS, WARNS_MS, EarlierRefusal, PayeeRefused, payments_in
+from cluster.protocol.requests.precedents import (
+    BINDS_MS,
+    MAX_CHANGES,
+    MAX_REFUSALS,
+    WARNS_MS,
+    EarlierRefusal,
+    PayeeRefused,
+    payments_in,
+)
 from cluster.protocol.requests.subject import Subject
-
-MAX_REFUSALS = 128
-"""The most refused requests that are kept for one party."""
-
-MAX_CHANGES = 4
-"""How often a party can renew or take back its refusal of one PSBT. After that the refusal stays."""
 
 _OVERFLOW_EVERY_MS = 3_600_000
 """How often the refusal of every payee is renewed at most, which bounds what a stolen device can make a node store."""

@@ -32,7 +32,15 @@ from policy.judging.rescuing import is_rescue
 from taproot import Spend
 
 _NODE_RELAY_KINDS = frozenset(
-    {Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY, Kind.CLOSE_RELAY, Kind.ACTIVITY, Kind.MEMBERS}
+    {
+        Kind.CLOCK_RELAY,
+        Kind.BEATS,
+        Kind.HEAD_RELAY,
+        Kind.CLOSE_RELAY,
+        Kind.ACTIVITY,
+        Kind.MEMBERS,
+        Kind.REJECTIONS,
+    }
 )
 """Kinds that only relay other members' signed messages, which a rescue coordinator may also send."""
 

@@ -71,7 +71,7 @@ class SigningHandler:
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
         self._peer_votes = PeerVotes(roster, me, judge, wallets, self.tickets, self.verdicts, heads)
-        self._people = People(roster, judge, self.tickets, self.verdicts)
+        self.people = People(roster, judge, self.tickets, self.verdicts)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a signing message from a coordinator. Raises BadMessage if it is invalid."""
@@ -100,7 +100,7 @@ class SigningHandler:
             case Final():
                 self.orders.final(message, message.body, turn)
             case PersonRelay(word=word):
-                self._people.receive(message, word, turn)
+                self.people.receive(message, word, turn)
             case CloseRelay():
                 receive_close(message, self.tickets, self.verdicts, turn)
             case Activity():

@@ -234,16 +234,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         if owner is not None and begun:  # the owner can no longer answer
             owner = structs.replace(owner, is_contested=False)
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
-        refusals = self.precedents.refused.concerning(ticket.subject)
+        refusals = self.precedents.refusals_of(ticket.subject)
         return Replies(owner, people, wait, peers, refusals, ticket.expires_at_ms if is_waiting else 0)
 
     def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
-        """Return True if an approver's latest reply is the rejection of an ended request, which `people` lacks."""
-        stated, records = (
-            self.people.stated(spend_id, person),
-            self.precedents.refused.of_spend(person, spend_id),
-        )
-        return stated is not None and any(r.payments and r.said_at_ms >= stated.said_at_ms for r in records)
+        """Return True if an approver's latest reply is a late or passed-on rejection, which `people` lacks."""
+        stated = self.people.stated(spend_id, person)
+        return stated is not None and self.precedents.has_rejected(person, spend_id, stated.said_at_ms)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.

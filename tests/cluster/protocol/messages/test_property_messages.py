@@ -117,6 +117,7 @@ class Stage:
         self.world.hook = lambda e: [] if e.kind is Kind.PARTIAL_SIGNATURES else self.keep(e)
         self.open = self.world.request(wallet, payment(wallet, label="open"))
         self.world.says("ann", self.open.subject.request_id, True)
+        self.pass_a_rejection(wallet)
         self.sign_with_an_outsider()
         self.change_policies()
         self.propose_a_payee()
@@ -130,6 +131,16 @@ class Stage:
         self.message_signer = MessageSigner(
             self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
         )
+
+    def pass_a_rejection(self, wallet: Wallet) -> None:
+        """Have a rejection reach the nodes only by being passed on."""
+        hook = self.world.hook
+        self.world.run(ms=100)
+        self.world.hook = lambda e: [] if e.kind is Kind.PERSON_RELAY else hook(e)
+        view = self.world.request(wallet, payment(wallet, label="rejected"))
+        self.world.says("ann", view.subject.request_id, False)
+        self.world.run(ms=100)
+        self.world.hook = hook
 
     def change_members(self) -> None:
         """Spread a roster link, and a proposal that stays open."""

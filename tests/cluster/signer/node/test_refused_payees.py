@@ -42,7 +42,7 @@ def holding_back(world):
     def hook(envelope):
         sender = world.seats[envelope.sender].identity.public
         kind = open_message(envelope.letter, envelope.signature, sender).header.kind
-        if kind is not Kind.PERSON_RELAY:
+        if kind not in (Kind.PERSON_RELAY, Kind.REJECTIONS):
             return [envelope]
         held.append(envelope)
         return []

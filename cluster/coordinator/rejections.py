@@ -1,0 +1,86 @@
+"""Passes the approvers' rejections on between nodes, and keeps a node from signing what it may not know is refused."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from cluster.coordinator.job import Job
+from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.rejection_sync import RejectionSync
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
+from cluster.protocol.requests.precedents import paid_outputs
+from cluster.protocol.requests.rejections import RejectionStore
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+
+FETCH_MS = 10_000
+"""How long payments wait for the rejections that a node offers: once for each node, since it may lie."""
+
+_MAX_SEARCHED = 16
+
+
+def may_cover(refused: SignedMessage, spend_id: bytes, subject: Subject) -> bool:
+    """Return False if the rejection of a request for `spend_id` is surely not about `subject`. Nothing is parsed."""
+    outputs = paid_outputs(subject.spend)
+    if spend_id == subject.spend_id or subject.is_channel_payment or len(outputs) > _MAX_SEARCHED:
+        return True
+    return any(output.payee != output.script_pubkey or output.payee in refused.letter for output in outputs)
+
+
+class RejectionKeeper(Part):
+    """Stores the rejections that approvers and nodes send, and knows which of them each node has confirmed."""
+
+    kinds = frozenset({Kind.REJECTIONS})
+
+    def __init__(
+        self, roster: Roster, wallets: Mapping[bytes, Wallet], look_again: Callable[[], None]
+    ) -> None:
+        self._wallets = wallets
+        self._look_again = look_again
+        self._fetch_until_ms: dict[bytes, int] = {}
+        self.store = RejectionStore()
+        self.sync = RejectionSync(roster, self.store, self._is_member, CLOCK_SKEW_MS)
+
+    def _is_member(self, node: bytes, wallet_id: bytes) -> bool:
+        wallet = self._wallets.get(wallet_id)
+        return wallet is not None and wallet.charter.participant(node) is not None
+
+    def is_uninformed(self, job: Job, node: bytes, now: Now) -> bool:
+        """Return True if a node must not be asked to sign or book a request yet, as it may lack a rejection."""
+        fetching = (peer for peer, until_ms in self._fetch_until_ms.items() if now.monotonic_ms < until_ms)
+        if any(map(self.sync.awaits, fetching)) and _may_wait(job.subject):
+            return True
+        lacked = (kept.refusal for kept in self.sync.unconfirmed(node, now.wall_ms))
+        return any(may_cover(reply.passed.request, reply.body.spend_id, job.subject) for reply in lacked)
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Take a node's offer, replies or confirmations. The node may then complete a quorum."""
+        self.sync.receive(message, turn)
+        if self.sync.awaits(message.header.sender):
+            self._fetch_until_ms.setdefault(message.header.sender, turn.now.monotonic_ms + FETCH_MS)
+        self._look_again()
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Keep the reply in a new or replayed record."""
+        self.store.apply(entry)
+
+    def needs(self, entry: Body, wallet_id: bytes) -> bool:
+        """Return False for a reply that is no longer passed on."""
+        return self.store.needs(entry)
+
+    def tick(self, turn: Turn) -> int | None:
+        """Offer each node the rejections that it has not confirmed."""
+        return self.sync.offer(turn)
+
+
+def _may_wait(subject: Subject) -> bool:
+    """Return False for a request that pays nobody, and for a sweep that its sender calls a rescue."""
+    paid = paid_outputs(subject.spend)
+    is_sweep = len(paid) == len(subject.spend.outputs) and not subject.is_channel_payment
+    return bool(paid) and not (is_sweep and subject.claims_rescue)

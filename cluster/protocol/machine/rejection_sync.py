@@ -1,0 +1,138 @@
+"""Exchanges the kept rejections between a node and a coordinator, in both directions.
+
+A machine offers the ids of its replies until the peer confirms each, and sends those that the peer wants. Only a
+confirmation from the peer's present run counts, since it may have lost records. Nothing is sent without a rejection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff, RateLimit, transfer_ms
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.people import MAX_OFFERED, MAX_PASSED_REPLIES, PassedReply, Rejections
+from cluster.protocol.requests.rejections import Rejection, RejectionStore, check_passed, reply_id
+from cluster.protocol.roster.roster import Roster
+
+REJECTIONS_REVISION = 10
+"""The first revision that reads `Rejections`."""
+
+SILENT_AFTER_MS = 15_000
+"""Nothing is offered to a peer that has been silent for this long."""
+
+_MAX_BYTES = 800 * 1024
+
+
+@dataclass(slots=True)
+class _Run:
+    """What is known about a peer since it last started. `revision` is None until it greets."""
+
+    boot_id: bytes
+    answers: RateLimit
+    heard_ms: int = 0
+    revision: int | None = None
+    confirmed: set[bytes] = field(default_factory=set)
+    offered: tuple[bytes, ...] = ()
+    wanted: tuple[bytes, ...] = ()
+    pause: Backoff = field(default_factory=lambda: Backoff(longest_ms=ATTENDED_PAUSE_MS))
+
+
+class RejectionSync:
+    """One machine's side of the exchange with all its peers."""
+
+    def __init__(
+        self, roster: Roster, store: RejectionStore, may_see: Callable[[bytes, bytes], bool], skew_ms: int
+    ) -> None:
+        """`may_see(peer, wallet_id)` says who gets a wallet's requests. A reply may be dated `skew_ms` ahead."""
+        self._roster = roster
+        self._store = store
+        self._may_see = may_see
+        self._skew_ms = skew_ms
+        self._runs: dict[bytes, _Run] = {}
+
+    def heard(self, header: Header, now_ms: int) -> None:
+        """Note the header of any verified message from a peer."""
+        run = self._runs.get(header.sender)
+        if run is None or run.boot_id != header.boot_id:
+            answers = RateLimit(8, 1_000) if run is None else run.answers
+            run = self._runs[header.sender] = _Run(header.boot_id, answers)
+        run.heard_ms = now_ms
+        if header.kind is Kind.HELLO:
+            run.revision = int.from_bytes(header.session_id, "big")
+
+    def unconfirmed(self, peer: bytes, wall_ms: int) -> list[Rejection]:
+        """Return the standing rejections that a peer has yet to confirm, unless it is known not to read them."""
+        run = self._runs.get(peer)
+        if run is None or (run.revision is not None and run.revision < REJECTIONS_REVISION):
+            return []
+        shown = self._shown(peer, wall_ms)
+        return [kept for kept in shown if kept.approval is None and kept.refusal.id not in run.confirmed]
+
+    def awaits(self, peer: bytes) -> bool:
+        """Return True if a peer has offered replies that this machine has yet to read."""
+        return peer in self._runs and bool(self._runs[peer].wanted)
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Store what is new and valid in a peer's message, and answer it. Call `heard` first."""
+        body, peer = message.body, message.header.sender
+        assert isinstance(body, Rejections)
+        run = self._runs[peer]
+        for passed in body.replies:
+            with suppress(BadMessage):  # the peer may know another roster
+                check_passed(passed, self._roster, turn.now.wall_ms + self._skew_ms)
+                self._store.keep(passed, turn)
+        held = {reply.id for kept in self._store.by_topic.values() for reply in kept.replies}
+        read = [reply_id(passed) for passed in body.replies]
+        run.confirmed = held.intersection((*run.confirmed, *body.confirmed, *body.offered, *read))
+        run.wanted = tuple(key for key in body.offered or run.wanted if key not in held and key not in read)
+        confirmed = (*read, *(key for key in body.offered if key in held))[:MAX_OFFERED]
+        answer = Rejections((), run.wanted if body.offered else (), confirmed, self._wanted(peer, body, turn))
+        if answer.wanted or answer.confirmed or answer.replies:
+            sent = turn.send(Kind.REJECTIONS, peer, answer)
+            run.pause.due_ms += transfer_ms(len(sent.letter))
+
+    def _wanted(self, peer: bytes, body: Rejections, turn: Turn) -> tuple[PassedReply, ...]:
+        if not body.wanted or not self._runs[peer].answers.take(turn.now.monotonic_ms):
+            return ()
+        wanted = set(body.wanted)
+        replies = (reply for kept in self._shown(peer, turn.now.wall_ms) for reply in kept.replies)
+        return tuple(_fitting(reply.passed for reply in replies if reply.id in wanted))
+
+    def offer(self, turn: Turn) -> int | None:
+        """Offer each peer what it has not confirmed, if that has changed or is due. Return the next deadline."""
+        now_ms = turn.now.monotonic_ms
+        deadlines = []
+        for peer, run in self._runs.items() if self._store.by_topic else ():
+            if (run.revision or 0) < REJECTIONS_REVISION or now_ms - run.heard_ms > SILENT_AFTER_MS:
+                continue
+            keys = (reply.id for kept in self._shown(peer, turn.now.wall_ms) for reply in kept.replies)
+            offered = tuple(key for key in keys if key not in run.confirmed)[:MAX_OFFERED]
+            if offered != run.offered:
+                run.pause = Backoff(longest_ms=ATTENDED_PAUSE_MS)
+                run.offered = offered
+            if offered and run.pause.is_due(now_ms):
+                turn.send(Kind.REJECTIONS, peer, Rejections(offered, (), (), ()))
+                run.pause.sent(now_ms)
+            if offered:
+                deadlines.append(run.pause.due_ms)
+        return min(deadlines, default=None)
+
+    def _shown(self, peer: bytes, wall_ms: int) -> Iterator[Rejection]:
+        for kept in self._store.running(wall_ms):
+            wallet_id = kept.refusal.header.wallet_id
+            if self._may_see(peer, wallet_id) and self._roster.counts_in(kept.person, wallet_id):
+                yield kept
+
+
+def _fitting(replies: Iterable[PassedReply]) -> Iterator[PassedReply]:
+    """Yield the first replies that fit into one message."""
+    size = 0
+    for count, passed in enumerate(replies):
+        size += len(passed.request.letter) + len(passed.reply.letter)
+        if count == MAX_PASSED_REPLIES or size > _MAX_BYTES:
+            return
+        yield passed

@@ -1,0 +1,153 @@
+"""The approvers' signed rejections of the last 7 days, each with its request, which nodes and coordinators pass on.
+
+No relayer is believed. The approver's signature covers the time and the request id, and that id covers the PSBT.
+An approval is kept only beside the rejection that it takes back, so that a replay cannot revive that.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
+from cluster.protocol.messages.kinds import ApproverReply, Header, Kind, Request
+from cluster.protocol.messages.people import PassedReply
+from cluster.protocol.messages.tails import bound_id
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.precedents import KeptReplyRecord
+from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.requests.approvals import check_cluster
+from cluster.protocol.requests.intents import read_intent
+from cluster.protocol.requests.precedents import BINDS_MS, MAX_CHANGES, MAX_REFUSALS
+from cluster.protocol.requests.psbt_id import without_signing_fields
+from cluster.protocol.requests.subject import request_id_of
+from cluster.protocol.roster.roster import Roster
+from curve import tagged_hash
+
+
+def reply_id(passed: PassedReply) -> bytes:
+    """Return the id by which machines offer and confirm a reply."""
+    return tagged_hash("assent/rejection/reply", passed.reply.letter)[:16]
+
+
+@dataclass(frozen=True, slots=True)
+class KeptReply:
+    """A reply with its request. `id` identifies the reply, and `topic` its approver and PSBT."""
+
+    passed: PassedReply
+    header: Header
+    body: ApproverReply
+    id: bytes
+    topic: bytes
+
+    @classmethod
+    def of(cls, passed: PassedReply) -> KeptReply:
+        """Decode a reply and a request that have been verified."""
+        reply = stored_message(passed.reply)
+        request = stored_message(passed.request).body
+        assert isinstance(reply.body, ApproverReply)
+        assert isinstance(request, Request)
+        psbt = without_signing_fields(request.psbt)
+        topic = tagged_hash("assent/rejection/topic", reply.header.sender, reply.body.spend_id, psbt)
+        return cls(passed, reply.header, reply.body, reply_id(passed), bound_id(topic, request.ext))
+
+
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    """An approver's latest rejection of one PSBT, and the later approval, if any, that took it back."""
+
+    refusal: KeptReply
+    approval: KeptReply | None
+    changes: int
+
+    @property
+    def person(self) -> bytes:
+        """The approver's identity key."""
+        return self.refusal.header.sender
+
+    @property
+    def replies(self) -> tuple[KeptReply, ...]:
+        """The signed replies, the older first."""
+        return (self.refusal,) if self.approval is None else (self.refusal, self.approval)
+
+
+def check_passed(passed: PassedReply, roster: Roster, latest_ms: int) -> None:
+    """Raise BadMessage unless an approver gave this reply to this request, by `latest_ms`. Both may have expired."""
+    reply = open_inner(passed.reply, Kind.PERSON_SAYS)
+    header = reply.header
+    assert isinstance(reply.body, ApproverReply)
+    check_cluster(reply, roster)
+    if roster.person(header.sender) is None or not roster.counts_in(header.sender, header.wallet_id):
+        raise BadMessage("person-stranger", "the reply is not from an approver of this wallet")
+    if reply.body.said_at_ms > latest_ms:
+        raise BadMessage("person-clock", "the reply is dated in the future; check both clocks")
+    request = open_inner(passed.request, Kind.REQUEST)
+    body, client = request.body, request.header.sender
+    assert isinstance(body, Request)
+    if roster.role_of(client) not in {"client", "node"} and not roster.has_left(client):
+        raise BadMessage("request-stranger", "the request is not from a present or former client")
+    # The id in the request's header is only the client's claim.
+    intent = None if body.intent is None else read_intent(body.intent, roster.cluster_id)
+    if request_id_of(reply.body.spend_id, client, body.client_nonce, intent, body) != header.request_id:
+        raise BadMessage("person-request", "the reply is for another request")
+
+
+class RejectionStore:
+    """The rejections that one machine keeps, by topic. Only records change it."""
+
+    def __init__(self) -> None:
+        self.by_topic: dict[bytes, Rejection] = {}
+
+    def running(self, wall_ms: int) -> list[Rejection]:
+        """Return the rejections whose 7 days have not ended, also those that were taken back."""
+        kept = self.by_topic.values()
+        return [rejection for rejection in kept if wall_ms < rejection.refusal.body.said_at_ms + BINDS_MS]
+
+    def of_spend(self, spend_id: bytes) -> list[Rejection]:
+        """Return the rejections of one transaction or invoice."""
+        return [kept for kept in self.by_topic.values() if kept.refusal.body.spend_id == spend_id]
+
+    def is_taken_back(self, reply: Message) -> bool:
+        """Return True for a rejection that its approver is known to have taken back."""
+        body, header = reply.body, reply.header
+        assert isinstance(body, ApproverReply)
+        return not body.yes and any(
+            kept.approval is not None and body.said_at_ms < kept.approval.body.said_at_ms
+            for kept in self.of_spend(body.spend_id)
+            if (kept.person, kept.refusal.header.request_id) == (header.sender, header.request_id)
+        )
+
+    def keep(self, passed: PassedReply, turn: Turn) -> None:
+        """Store a verified reply if it is a new rejection, or takes one back."""
+        new = KeptReply.of(passed)
+        if self._is_news(new, turn.now.wall_ms):
+            turn.store(KeptReplyRecord(turn.now.wall_ms, passed), new.header.wallet_id)
+
+    def _is_news(self, new: KeptReply, wall_ms: int) -> bool:
+        at_ms = new.body.said_at_ms
+        if wall_ms >= at_ms + BINDS_MS:
+            return False
+        own = {kept.refusal.topic: kept for kept in self.running(wall_ms) if kept.person == new.header.sender}
+        old = own.get(new.topic)
+        if old is None:  # one more than a node keeps, so that a newcomer also refuses every payee
+            return not new.body.yes and len(own) <= MAX_REFUSALS
+        if old.approval is not None:
+            return not new.body.yes and at_ms >= old.approval.body.said_at_ms
+        return at_ms > old.refusal.body.said_at_ms and old.changes < MAX_CHANGES
+
+    def apply(self, entry: Body) -> None:
+        """Apply a new or replayed record."""
+        if isinstance(entry, SnapshotRecord):
+            self.by_topic = {kept.refusal.topic: kept for kept in self.running(entry.at_ms)}
+        elif isinstance(entry, KeptReplyRecord):
+            new = KeptReply.of(entry.passed)
+            old = self.by_topic.get(new.topic)
+            if not new.body.yes:
+                self.by_topic[new.topic] = Rejection(new, None, 0 if old is None else old.changes + 1)
+            elif old is not None:
+                self.by_topic[new.topic] = replace(old, approval=new, changes=old.changes + 1)
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a reply that a later one has replaced, or that had ended at the last snapshot."""
+        replies = (reply.passed for kept in self.by_topic.values() for reply in kept.replies)
+        return not isinstance(entry, KeptReplyRecord) or entry.passed in replies
