@@ -374,7 +374,7 @@ ADVICE: dict[str, Advise] = {
             if look.facts.spend.channel_payment
             else "bump the earlier lockup (`assent bump`)"
         )
-        + ", or ask the payee for a new invoice"
+        + "; it may have paid, so ask the payee before you pay a new invoice"
     ),
     "policy-swap-claim": _fixed(_OFFER),
     "policy-swap-refund": _fixed(f"{_OFFER}; a refund may pay only this wallet"),

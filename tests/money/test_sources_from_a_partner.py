@@ -69,6 +69,11 @@ def test_a_source_is_paid_once_from_either_device(purse, partner, payee):
     assert (len(asked), times_paid(purse)) == (3, (0, 2))
 
 
+def test_an_offer_that_a_link_has_only_named_is_not_called_paid(purse, partner, shop):
+    purse("pay", link_of(offer := shop.offer()), *FEE)
+    assert refusal(partner(offer, AMOUNT, fails=4)) == ("named-in-paid-link", None)
+
+
 def lost(_):
     raise RelayError("no answer", code="service-busy")
 

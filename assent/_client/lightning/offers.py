@@ -63,7 +63,7 @@ def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
         if state is not SwapState.OFFERED:
             raise Refused(
                 f"this invoice is {state} already (see `assent swap show {offer.id}`); "
-                "to pay again, ask for a new invoice",
+                "pay a new invoice for this bill only after a refund, if the payee got nothing",
                 code="invoice-already-paid" if state is SwapState.PAID else "invoice-already-funded",
             )
     if not invoice.amount_sats:
@@ -128,6 +128,7 @@ def _check_not_failed(wallet: SyncedWallet, offer: StoredSwap) -> None:
 
 def _hash_reused(offer: StoredSwap) -> Refused:
     return Refused(
-        f"another invoice has the same payment hash (see `assent swap show {offer.id}`); ask for a new invoice",
+        f"another invoice has the same payment hash (see `assent swap show {offer.id}`); "
+        "ask the payee whether this bill is paid",
         code="payment-hash-reused",
     )

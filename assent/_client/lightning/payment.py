@@ -200,7 +200,7 @@ def _refund_if_due(command: PaymentCommand, offer: StoredSwap, fee: Fee, wait_s:
     if _is_refunded(command, offer):
         raise PeerError(
             "the provider did not claim the coins, and they are back in the wallet; "
-            "to pay again, ask for a new invoice",
+            "it may have paid all the same, so ask the payee before you pay a new invoice",
             code="swap-refunded",
         )
     if wallet.source is not None and wallet.book.height >= offer.swap.timeout and wallet.swaps.locked(offer):

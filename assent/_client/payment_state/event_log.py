@@ -91,6 +91,7 @@ class EventPayment(Struct, frozen=True):
         approval: set only in `payment.approval`.
         preimage, fee_msat: the receipt and the routing fee of a payment through channels, once they are known.
         source: the Lightning address, LNURL or offer that was asked for the invoice, if any.
+        perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere.
     """
 
     id: str
@@ -106,6 +107,7 @@ class EventPayment(Struct, frozen=True):
     preimage: str | None = None
     fee_msat: int | None = None
     source: str | None = None
+    perhaps_paid: bool = False
 
 
 class EventDeposit(Struct, frozen=True):

@@ -12,6 +12,7 @@ from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.event_log import Change, EventApproval, EventPayment, EventType
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
+from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.sources import source_name
 from assent._client.signing.verdicts import NodeVerdict, has_judged
 from cluster.io.walletdb.database import WalletDb
@@ -152,6 +153,7 @@ def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment
             request_id=facts.request_id.hex() or None,
             preimage=channel.preimage.hex() or None,
             fee_msat=channel.fee_msat,
+            perhaps_paid=is_perhaps_paid(payment),
             source=source_name(payment.record),
         )
     reason = None if state.confirmations(payment) else facts.stop
@@ -168,6 +170,7 @@ def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment
         sats=sum(output.sats or paid.get(output.script, 0) for output in payment.record.outputs),
         batch=(payment.id if payment.members else payment.batch_id).hex() or None,
         request_id=None if unsigned is None or unsigned.request is None else unsigned.request.id.hex(),
+        perhaps_paid=is_perhaps_paid(payment),
         source=source_name(payment.record),
     )
 

@@ -17,6 +17,7 @@ __all__ = [
     "frozen_coin_advice",
     "in_other_wallet",
     "key_reused",
+    "paired_by_link",
     "perhaps_paid",
     "refused_before",
     "stop_error",
@@ -82,6 +83,17 @@ def stop_error(stop: StopRecord, consequence: str) -> ClusterError:
             return ChainError(text, code="payment-conflict")
         case StopReason.REFUNDED:
             return PeerError(text, code="swap-refunded")
+
+
+def paired_by_link(payment: str, named: str) -> ClusterError:
+    """Return the error for an invoice or a payee that was only `named` in the link of a `payment`."""
+    error = Refused(
+        f"{payment} is for a link that also named this {named}, but anybody can write such a link; "
+        "nothing was paid now, so ask the payee whether that payment was to them",
+        code="named-in-paid-link",
+    )
+    error.facts = {"outcome": None}
+    return error
 
 
 def perhaps_paid(refusal: str) -> ClusterError:

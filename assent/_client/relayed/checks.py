@@ -52,7 +52,7 @@ def check_receipt(payment: PaymentShown, payment_hash: str) -> None:
     elif progress is not None and progress.stage == "refunded":
         raise PeerError(
             "the provider did not claim the coins, and they are back in the wallet; "
-            "to pay again, ask for a new invoice",
+            "it may have paid all the same, so ask the payee before you pay a new invoice",
             code="swap-refunded",
         )
     else:

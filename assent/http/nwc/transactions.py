@@ -9,6 +9,8 @@ from msgspec import Meta, Struct, field, json
 from assent._client.payment_state.event_log import EventType, WalletEvent
 from assent._client.payment_state.invoices import is_channel_final
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.refusals import is_perhaps_paid
+from assent._client.payments.wording import PERHAPS_PAID
 from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN
 
 __all__ = ["Listing", "Transaction", "concerned", "own_invoice", "own_payment", "page"]
@@ -65,6 +67,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
         assert channel is not None
         has_failed = not channel.preimage and is_channel_final(channel, payment.stop)
         stop = payment.stop if has_failed else None
+        reason = "" if stop is None else stop.detail or stop.reason.value
         return Transaction(
             type="outgoing",
             state="settled" if channel.preimage else "failed" if has_failed else "pending",
@@ -78,7 +81,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
             fees_paid=channel.fee_msat if channel.preimage else 0,
             preimage=channel.preimage.hex(),
             settled_at=moved_ms // 1000 if channel.preimage else None,
-            failure_reason="" if stop is None else stop.detail or stop.reason.value,
+            failure_reason=f"{PERHAPS_PAID}; {reason}" if is_perhaps_paid(payment) else reason,
         )
     return None
 

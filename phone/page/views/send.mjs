@@ -89,6 +89,7 @@ function amountCard(form, held) {
 // A transaction would be wrong after these, or would fail in the same way.
 const FINAL = [
   "already-paid", "invoice-already-paid", "invoice-already-funded", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note", "draft-mismatch",
+  "named-in-paid-link", "perhaps-paid", "refused-before",
 ];
 
 // Return the view and its arguments for a payment through channels. `after` is the equal payment that it may follow.

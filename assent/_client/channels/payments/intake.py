@@ -53,7 +53,10 @@ def fee_cap_msat(order: Order) -> int:
 def check_not_expired(invoice: Invoice) -> None:
     """Raise UsageError if an invoice has expired."""
     if invoice.expires_s <= time.time():
-        raise UsageError("this invoice has expired; ask the payee for a new one", code="invoice-expired")
+        raise UsageError(
+            "this invoice has expired; if the bill is unpaid, ask the payee for a new one",
+            code="invoice-expired",
+        )
 
 
 def check_channel_wallet(wallet: SyncedWallet) -> None:
@@ -77,7 +80,8 @@ def repeated_payment(wallets: AllWallets, order: Order) -> Earlier | None:
     is_same_bill = order.source_name or (order.source and source_name(payment.record))
     if payment.channel.order.invoice != invoice_of(order).text and not is_same_bill:
         raise Refused(
-            f"payment {payment.short_id} is for another invoice with the same payment hash; ask for a new invoice",
+            f"payment {payment.short_id} is for another invoice with the same payment hash; "
+            "ask the payee whether this bill is paid",
             code="payment-hash-reused",
         )
     return earlier

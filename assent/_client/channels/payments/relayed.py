@@ -13,6 +13,7 @@ from assent._client.channels.payments.choosing import ChannelQuote, Via
 from assent._client.channels.payments.events import ChannelPaymentPlanned, InvoiceFetched, InvoiceIsOld
 from assent._client.channels.payments.intake import check_not_expired
 from assent._client.held_programs import forgotten_source
+from assent._client.payments.errors import paired_by_link
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentResult
 from assent._client.relayed.connection import ServiceConnection
@@ -51,6 +52,8 @@ def pay_by_channels(
         asked = replace(asked, after=found.id)
         found = command.service.ask(asked, payloads.SourceQuoted).found
     if isinstance(found, payloads.EqualPayment):
+        if source.offer and not source.script and bill.key is None:
+            _check_went_to_offer(command, found)
         return _repeat(command, found, dry_run=dry_run) if found.invoice or source.offer else None
     if found.is_held and not is_again:
         raise forgotten_source()
@@ -77,6 +80,11 @@ def _may_follow(command: RelayedCommand, equal: payloads.EqualPayment) -> bool:
         return equal.may_repeat
     with _at_holder(copy(command), equal.holder) as own:
         return equal.may_repeat and not own.is_awaited(_read(command, equal.invoice))
+
+
+def _check_went_to_offer(command: RelayedCommand, equal: payloads.EqualPayment) -> None:
+    if not (equal.invoice and _read(command, equal.invoice).offer_id):
+        raise paired_by_link(f"payment {equal.id[:12]}", "payee")
 
 
 def _repeat(command: RelayedCommand, equal: payloads.EqualPayment, *, dry_run: bool) -> PaymentResult:

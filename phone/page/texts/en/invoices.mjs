@@ -42,7 +42,7 @@ export default {
   "proof.name": "Not proven: that the money goes to the name above.",
   "source.claimed": "{name}, not verified",
   "source.unproven": "Nothing proves that this invoice belongs to the name above. You trust its web server and {first}, which fetched it. For a large amount, ask for an offer or an invoice.",
-  "source.repeat": "The same amount went to this payee before. Nothing new was sent.",
+  "source.repeat": "The same amount went to this payee before. Nothing new was sent. If a Bitcoin link only named this payee, ask them whether it arrived.",
   "source.repeat.open": "A payment of the same amount to this payee has not ended. Nothing new was sent, and a second one must wait for it.",
   "source.second": "This is one more payment of the same amount to this payee.",
   "source.forgotten": "Since {first} was restored or replaced, it cannot tell whether you paid this before. Ask the payee if you are not sure.",
@@ -68,7 +68,7 @@ export default {
   "stage.ln-unproven.lead": "According to {first} it is paid, but its receipt does not match the invoice. Ask the payee, and check that device.",
   "stage.ln-failed.short": "Failed, not paid",
   "stage.ln-failed.title": "Failed, not paid",
-  "stage.ln-failed.lead": "The payee got nothing, and no fee was paid.",
+  "stage.ln-failed.lead": "This attempt sent nothing, and cost no fee.",
   "lightning.receipt.checked": "This device has checked the receipt, which is under Details.",
   "lightning.reason": "The reason: {text}",
 

@@ -91,7 +91,7 @@ export default {
   "stage.swap-refund-due.lead": "The swap provider did not pay the invoice, so the money can come back. Approve the refund when asked, or start it on {first}.",
   "stage.swap-refunded.short": "Refunded",
   "stage.swap-refunded.title": "Refunded, invoice not paid",
-  "stage.swap-refunded.lead": "The money is back in your wallet, less the network fees. Ask the payee for a new invoice.",
+  "stage.swap-refunded.lead": "The money is back in your wallet, less the network fees. If the payee got nothing, ask for a new invoice.",
   "stage.incoming.short": "Incoming, not confirmed",
   "stage.incoming.title": "Incoming, not confirmed yet",
   "stage.incoming.lead": "Somebody is paying you, but can still take it back. Wait for the confirmation before you count on it.",

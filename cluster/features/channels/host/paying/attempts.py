@@ -66,7 +66,7 @@ class Attempts:
                         "the payee saw newer blocks than the members; check their chain backends"
                     )
                 elif lesson.is_final:
-                    advice = "the invoice may be paid, cancelled or expired, so ask for a new one"
+                    advice = "the invoice may be paid, cancelled or expired, so ask the payee which"
                     raise Refusal(PayTrouble.REJECTED, f"{lesson.text}; {advice}")
 
     def note_paid(self, graph: Graph, now_s: int) -> None:
