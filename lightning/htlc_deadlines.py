@@ -14,7 +14,7 @@ from lightning.log.failing import failed_parts, paying_channels
 from lightning.log.paying import open_ids
 from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS, REACH_BLOCKS
-from lightning.log.state import ISOLATION_RULES, Channel, Part, Settle, State
+from lightning.log.state import Channel, Part, Settle, State
 from lightning.log.steps import Certificate, Fact, FactKind
 from lightning.sightings import Sight, Trace
 from lightning.terms import Htlc
@@ -73,7 +73,7 @@ def overdue(state: State, tip: int) -> set[bytes]:
 
 
 def _forces_exit(state: State, part: Part, tip: int) -> bool:
-    before = transactions_before(part.msat // 1000) if state.rules >= ISOLATION_RULES else 0
+    before = transactions_before(part.msat // 1000)
     if part.expiry - tip > EXIT_BLOCKS + EARLIER_BLOCKS[before] or is_small(part.msat):
         return False
     channel = state.channel(part.channel)

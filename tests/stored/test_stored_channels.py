@@ -94,6 +94,27 @@ def test_a_channel_under_older_rules_takes_the_newest_with_its_open_payments(rel
     assert cluster.settle_orders(cluster.orders[1])[0].preimage == cluster.sample.sent[1].preimage
 
 
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_stored_wallet_upgrades_pays_and_exits(release):
+    cluster = Reopened(release)
+    cluster.upgrade()
+    cluster.meet_peer().peer.release()
+    invoice, preimage = cluster.peer_invoice(SENT_MSAT[0])
+    payment_id, request = order = cluster.order(invoice)
+    cluster.ask_news(PayInvoices((request,)))
+    cluster.wait(lambda: cluster.payments[payment_id].progress is not Progress.JUDGING)
+    for name in cluster.node_names:  # release 10's policy asks, and so does a restored member
+        if (
+            ticket := cluster.node(name).signing.tickets.whole.get(payment_id)
+        ) and ticket.judgement.asks_owner:
+            cluster.answer(name, Answer(payment_id, True))
+    assert cluster.settle_orders(order)[0].preimage == preimage
+    before_sats = cluster.balance_sats()
+    assert cluster.close(force=True).refused is None
+    assert cluster.finish().view.ending is Ending.OURS
+    assert cluster.balance_sats() > before_sats + (PUSH_MSAT - 2 * sum(SENT_MSAT)) // 1_000 - 15_000
+
+
 @pytest.mark.parametrize("release", RELEASES[2:])
 def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(release):
     cluster = Reopened(release)

@@ -33,13 +33,15 @@ from lightning.book import MIN_BITS, BookHeader, Purpose, dealer_message
 from lightning.log import sessions, validator
 from lightning.log.certificates import certificate_of
 from lightning.log.state import Proposal, State
-from lightning.log.steps import Entry, Fund, NamedSigners, Open, Sign, Take
+from lightning.log.steps import Entry, Fund, NamedSigners, Open, Sign, Take, Upgrade
 from lightning.terms import Terms
 from lightning.values import decode, encode
+from policy.judging.exit_coins import htlcs_cost_sats
 from policy.judging.facts import CoinFacts
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 SATS, TIP, FEE_SATS, DAY_MS = 1_000_000, 500, 500, 86_400_000
+CLAIMS_SATS = htlcs_cost_sats(30, 0, 25_000)
 EXIT_SATS = 45_718
 """What the built-in policy keeps for one channel that takes 30 HTLCs."""
 
@@ -62,6 +64,9 @@ class GateWorld(PolicedWorld):
         self.host, self.state, self.certificate = EvilCoordinator(self), State(), None
         self.requests, self._indexes = {}, iter(range(1_000))
         self.give(*coins)
+        self.commit(
+            Upgrade(validator.RULES, tuple(self.member(name).knows_rules for name in self.node_names))
+        )
 
     def charter(self, index=0, name="vault"):
         charter = super().charter(index, name)

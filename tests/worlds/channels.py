@@ -44,6 +44,7 @@ from cluster.features.channels.protocol.requests import (
     Request,
     Status,
 )
+from cluster.features.channels.signer.older import check_may_open
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message, seal_message
@@ -175,7 +176,10 @@ class Cluster(Nodes):
     feerate = 1_000
     """The rate of the recent blocks that members see, in sat per 1,000 weight."""
     rules = RULES
-    """With 3, members do not say that they know version 4, and the log takes 2 and 3 when it needs them."""
+    """With 3, members do not say that they know version 4, and the log takes 2 and 3 when it needs them.
+
+    They then approve channels all the same, as earlier releases did.
+    """
 
     def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY, rules=None):
         self.rules = rules or self.rules
@@ -215,6 +219,7 @@ class Cluster(Nodes):
         for member in map(self.member, self._running_nodes()):
             it = member.membership
             member.knows_rules = sign_verdict(it.group, KnownRules(RULES), it.index, it.sign)
+            member.check_may_open = check_may_open
 
     def upgrade(self):
         self.allow_upgrade()
@@ -279,6 +284,7 @@ class Cluster(Nodes):
         if self.rules < RULES and name in self.node_names and (channels := channels_of(self.node(name))):
             for member in channels.members.values():
                 member.knows_rules = None
+                member.check_may_open = lambda state: None
         for record in step.store if name == HOST and self.is_built else ():
             self._check_record(read(record), record.wallet_id)
         faults = [notice for notice in step.notify if notice.code == Trouble.FAULT]

@@ -5,7 +5,7 @@ The members are real nodes. The hostile one signs anything, and every owner appr
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_gate import EXIT_SATS, FEE_SATS, SATS, GateWorld
+from worlds.channel_gate import CLAIMS_SATS, EXIT_SATS, FEE_SATS, SATS, GateWorld
 
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 def spend_all(monkeypatch, t, n, quorums):
     """Open a channel beside one exit coin for each quorum, and return which quorums then sign their coin away."""
-    world = GateWorld(t, n, coins=(SATS + FEE_SATS + 1_000, *[EXIT_SATS] * len(quorums)))
+    world = GateWorld(t, n, coins=(SATS + FEE_SATS + 1_000, *[EXIT_SATS + CLAIMS_SATS] * len(quorums)))
     funding, (_, *coins) = world.pending(), world.coins
     assert world.sign(funding)
     world.mine(funding)
@@ -60,13 +60,11 @@ def test_if_w_signers_always_sufficed_three_quorums_would_spend_every_exit_coin(
     assert spend_all(monkeypatch, *THREE) == [True, True, True]
 
 
-def test_a_wallet_that_can_be_paid_also_keeps_the_coins_for_claiming_htlcs(monkeypatch):
+def test_a_wallet_that_can_be_paid_also_keeps_the_coins_for_claiming_htlcs():
     world = GateWorld(2, 3, coins=(SATS + FEE_SATS + 1_000, EXIT_SATS, 50_000))
     funding, (*_, spare) = world.pending(), world.coins
     assert world.sign(funding)
     world.mine(funding)
-    newest = Membership.newest.fget
-    monkeypatch.setattr(Membership, "newest", property(lambda self: replace(newest(self), rules=2)))
     assert not world.sign(world.psbt([spare]), world.node_names, owner=True)
     world.give(htlcs_cost_sats(30, 0, 25_000))
     assert world.sign(world.psbt([spare], fee_sats=501), world.node_names, owner=True)

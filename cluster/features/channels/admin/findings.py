@@ -20,6 +20,7 @@ __all__ = [
     "blocks",
     "loss",
     "low_disks",
+    "older_rules",
     "standstill",
     "unplaced",
     "with_findings",
@@ -108,6 +109,18 @@ def standstill(minutes: int) -> ChannelFinding:
     text = f"a deadline is near and the newest block is {minutes} minutes old, so the view of the chain may be stuck"
     do = "compare the height with another source; if it agrees, wait"
     return ChannelFinding("channel-view-weak", WARNING, text, do)
+
+
+def older_rules(host: str, absent: Iterable[str], *, has_coins: bool) -> ChannelFinding:
+    """Return a member's finding that the log lacks the newest rules. It hears nothing of the `absent` members."""
+    text = (
+        f"the host {host} has not moved the wallet to the newest channel rules, so this node approves no new "
+        "channel, and open ones can lose incoming payments"
+    )
+    do = "`assent status` on the host names whom it waits for; if those run, name another host"
+    if names := ", ".join(absent):
+        do = f"upgrade and start Assent on {names}; {do}"
+    return ChannelFinding("channel-upgrade-waits", WARNING if has_coins else INFO, text, do)
 
 
 def _no_log() -> ChannelFinding:

@@ -73,12 +73,15 @@ def _of_machines(status: Status, *, has_channels: bool) -> Iterator[ChannelFindi
     if names := one_line(", ".join(status.low_on_disk)):
         yield low_disks(names, has_coins=has_channels)
     if not (names := one_line(", ".join(status.upgrade_awaits))):
+        if has_channels and status.state.rules < RULES:  # the certified state shows what the host leaves out
+            text = "the host keeps the channels under older rules, under which none opens and payments can be lost"
+            yield ChannelFinding("channel-upgrade-waits", WARNING, text, "if that lasts, name another host")
         return
     if status.state.rules >= RULES:
         text = f"an older release on {names} cannot follow the channels, and holds up any change of members"
         yield ChannelFinding("channel-upgrade-waits", severity, text, "upgrade Assent there")
     else:
-        text = f"the channels keep older rules, under which one peer can stop them all, and wait for {names}"
+        text = f"the channels keep older rules, under which none opens and payments can be lost, and wait for {names}"
         do = (
             "upgrade and start Assent there (on a client, run `assent channel list`); "
             "for a device that is gone, run `assent member remove NAME`"

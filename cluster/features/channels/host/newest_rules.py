@@ -1,4 +1,4 @@
-"""Moves a wallet's log to the newest rules, once every member has stated that it knows them."""
+"""Moves a wallet's log to the newest rules, once t + f members have stated that they know them."""
 
 from __future__ import annotations
 
@@ -33,13 +33,15 @@ class Upgrader:
         if not wallet.log.leads or wallet.records.state.rules >= RULES:
             return ()
         stated = {verdict.member for verdict in self._verdicts()}
+        if len(stated) >= wallet.group.t + wallet.group.f:
+            return ()
         return tuple(wallet.members.name(i) for i in range(wallet.group.n) if i not in stated)
 
     def _is_due(self) -> bool:
         wallet = self._wallet
         if wallet.records.state.rules >= RULES or self._successor is not None:
             return False
-        return wallet.log.is_working and not self.awaited()
+        return wallet.log.leads and wallet.log.is_working and not self.awaited()
 
     def _fill(self, entry: NextEntry) -> None:
         if not entry.steps and self._is_due():

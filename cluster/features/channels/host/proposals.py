@@ -10,7 +10,7 @@ from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.mainnet import dealer_fault
-from cluster.features.channels.protocol.orders import AskVerdict, Judged
+from cluster.features.channels.protocol.orders import BEHIND, AskVerdict, Judged
 from cluster.features.channels.protocol.reports import Wishes
 from cluster.protocol.messages.types import SignedMessage
 from lightning.book import MAX_BITS, OLD_MAX_BITS, BookHeader
@@ -141,8 +141,18 @@ def enter(wallet: WalletParts, proposal: Proposal, request: SignedMessage | None
     wallet.proposals[proposal.channel] = proposal
     try:
         order = AskVerdict(proposal, request)
-        judged = yield from wallet.rounds.ask_quorum(order, Judged, wallet.group.w, is_valid)
-        verdicts = tuple(reply.verdict for _, reply in sorted(judged.items()))
+        answers = yield from wallet.rounds.ask(order, Judged, need=wallet.group.w, is_valid=is_valid)
+        if len(answers.good) < wallet.group.w:
+            raise naming_awaited(wallet, wallet.rounds.failure(answers, wallet.group.w))
+        verdicts = tuple(reply.verdict for _, reply in sorted(answers.good.items()))
         yield from wallet.log.commit(Open(proposal, verdicts, wallet.name_signers(proposal.book.id, 0)))
     finally:
         del wallet.proposals[proposal.channel]
+
+
+def naming_awaited(wallet: WalletParts, refusal: Refusal) -> Refusal:
+    """Return the members' refusal of a channel or, if older rules are the reason, who holds back the newest."""
+    if refusal.tag != BEHIND or not (names := ", ".join(wallet.upgrade_awaits())):
+        return refusal
+    reason = f"a new channel needs the newest channel rules, which wait for {names}"
+    return Refusal(Trouble.MEMBERS_ASLEEP, f"{reason}; upgrade and start Assent there")

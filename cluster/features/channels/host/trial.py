@@ -103,7 +103,7 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
             return proposal
         if (refusal := wallet.rounds.failure(answers, need)).tag != proposals.DEALER_TAG:
             break
-    raise refusal
+    raise proposals.naming_awaited(wallet, refusal)
 
 
 def _ask_peer(hosted: Hosted, connection: Connection, proposal: Proposal) -> Job[None]:

@@ -28,7 +28,7 @@ from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
-from cluster.features.channels.signer.older import check_upgrade
+from cluster.features.channels.signer.older import check_may_open, check_upgrade
 from cluster.features.channels.signer.outlook import AT_RISK
 from cluster.features.channels.signer.own_closes import OwnCloses
 from cluster.features.channels.signer.payment_failures import FailureCheck
@@ -152,6 +152,7 @@ class Member:
         self.knows_rules = sign_verdict(
             membership.group, KnownRules(RULES), membership.index, membership.sign
         )
+        self.check_may_open = check_may_open
         self._known_terms: tuple[object, Report] | None = None
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
@@ -295,6 +296,7 @@ class Member:
     def _obey_host(self, host: bytes, order: Order, turn: Turn) -> Reply:
         match order:
             case orders.AskVerdict() | orders.TryProposal():
+                self.check_may_open(self.membership.state)
                 check = partial(self._mainnet.check, host=host, oracles=self.judging.oracle_rule)
                 if isinstance(order, orders.TryProposal):
                     return self.judging.try_proposal(order, turn, check)

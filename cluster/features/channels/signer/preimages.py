@@ -22,7 +22,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channel_payloads import PreimageOpened
 from lightning.log import receiving
 from lightning.log.openings import SignedOpening, check_opening, sign_opening
-from lightning.log.state import ISOLATION_RULES, Accepted, Stage
+from lightning.log.state import Accepted, Stage
 from lightning.log.tags import Tag
 from lightning.preimages import InvoiceLock, unlock_preimage
 from lightning.sightings import Sight
@@ -157,9 +157,6 @@ class PreimageOpener:
             raise Refusal(EXIT_COIN, f"{reason}; send the channel wallet another coin")
 
     def _are_too_many(self, deadlines: set[tuple[bytes, int]], accepted: Accepted) -> bool:
-        # An older host does not know this limit, and a channel closes if the preimage of its HTLC is refused.
-        if self._membership.state.rules < ISOLATION_RULES:
-            return False
         count = receiving.exits_at_once(deadlines, receiving.deadlines_of((accepted,)))
         return count > self._gate.exits_in_time()
 

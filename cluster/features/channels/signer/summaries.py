@@ -17,7 +17,6 @@ from cluster.features.channels.signer.revocations import outdating
 from cluster.features.channels.signer.shown_entries import Shown, acked_by, with_own
 from cluster.protocol.machine.turn import Turn
 from lightning.bolt3.tx import Tx
-from lightning.log.state import ISOLATION_RULES
 from lightning.publishing import unconfirmed
 from lightning.values import MAX_CHANNELS, Value
 
@@ -78,7 +77,7 @@ class Summaries:
                 list(member.claiming.preimages.lacking_in_log()), MAX_PREIMAGES, now_ms // TURN_MS
             ),
             openings=in_turn(openings, MAX_OPENINGS, now_ms // TURN_MS),
-            is_low_on_disk=report.is_low_on_disk and self._membership.state.rules >= ISOLATION_RULES,
+            is_low_on_disk=report.is_low_on_disk,
         )
         return (self._needs, self._has_late_entry, self._was_ready) != before
 

@@ -1,7 +1,7 @@
 """What a channel wallet's members sign as ordinary spends, under the built-in policy and on real nodes."""
 
 import pytest
-from worlds.channel_gate import EXIT_SATS, FEE_SATS, PEER_ID, SATS, GateWorld
+from worlds.channel_gate import CLAIMS_SATS, EXIT_SATS, FEE_SATS, PEER_ID, SATS, GateWorld
 from worlds.nested import fresh
 from worlds.spends import RESCUE, STRANGER
 
@@ -151,7 +151,7 @@ def test_neither_a_payment_nor_a_rescue_takes_the_last_exit_coin(world):
         world.wallet.public, coins=coins, payments=[Payment(RESCUE, sats - 500)], fee_sats=500
     )
     assert world.verdict(rescue) == world.verdict(world.psbt([point])) == refused(tags.EXIT_COIN)
-    world.give(EXIT_SATS)
+    world.give(EXIT_SATS + CLAIMS_SATS)
     assert world.verdict(world.psbt([point], fee_sats=501)) == ASKS
 
 

@@ -66,7 +66,7 @@ REFUSED = {
     "a high fee cap": (lambda w: bounds(w, max_feerate=2_501), tags.TERMS),
     "an address beyond the gap": (lambda w: {"closing_index": w.wallet.public.gap_limit}, tags.CHANGE_GAP),
     "a start after the tip": (lambda w: {"birth_height": w.tip + 2}, NOT_READY),
-    "a verdict for ever": (lambda w: {"last_height": 10_001}, BEHIND),
+    "a verdict for ever": (lambda w: {"last_height": w.state.height + 10_001}, BEHIND),
 }
 
 
