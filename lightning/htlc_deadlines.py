@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
+from msgspec.structs import replace
+
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.group import Group
@@ -11,6 +13,7 @@ from lightning.htlc_duties import HtlcOutputs, transactions_before
 from lightning.log.capacity import is_small
 from lightning.log.commitments import is_vouched
 from lightning.log.failing import failed_parts, paying_channels
+from lightning.log.forwarding import open_in
 from lightning.log.paying import open_ids
 from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS, REACH_BLOCKS
@@ -62,14 +65,27 @@ def overdue(state: State, tip: int) -> set[bytes]:
     """
     due = set()
     for channel in paying_channels(state):
-        for live in (
-            *(ours.balances for ours in channel.ours),
-            *(theirs.balances for theirs in channel.theirs),
-        ):
-            late = (htlc for htlc in live.htlcs if htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS)
-            if any(not is_small(htlc.msat) and htlc.id in open_ids(state, channel.id) for htlc in late):
-                due.add(channel.id)
+        late = [htlc for htlc in _large_offered(channel) if tip >= htlc.expiry + GRACE_BLOCKS]
+        if any(htlc.id in open_ids(state, channel.id) for htlc in late):
+            due.add(channel.id)
     return due | {part.channel for part in incoming_parts(state) if _forces_exit(state, part, tip)}
+
+
+def payment_expiries(state: State, channel_id: bytes) -> set[int]:
+    """Return the expiries of those HTLCs of our own payments that can force a channel's exit."""
+    if (channel := state.channel(channel_id)) is None:
+        return set()
+    ids = open_ids(state, channel_id).difference(open_in(state, channel_id))
+    return {htlc.expiry for htlc in _large_offered(channel) if htlc.id in ids}
+
+
+def without_payments(state: State) -> State:
+    """Return a state for `overdue` in which only accepted and forwarded HTLCs force an exit."""
+    return replace(state, payments=())
+
+
+def _large_offered(channel: Channel) -> Iterator[Htlc]:
+    return (htlc for htlc in live_htlcs(channel) if htlc.is_ours and not is_small(htlc.msat))
 
 
 def _forces_exit(state: State, part: Part, tip: int) -> bool:

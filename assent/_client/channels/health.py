@@ -31,12 +31,13 @@ from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.reports import DISK_FULL, LOST_RECORDS
-from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, EXIT_HELD, Status
 from cluster.process.device_connection import ClientConnection
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.duties import our_commitment
 from lightning.group import Group
+from lightning.htlc_deadlines import without_payments
 from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
 from lightning.views import ChannelView, Ending
@@ -168,8 +169,13 @@ def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:
     return standing(group, {key: each.address for key, each in signed.items()}).advice(roster.name_of)
 
 
+def _exit_height(status: Status, channel: Channel) -> int | None:
+    tags = (it.trouble.tag for it in status.channels if it.channel == channel.id and it.trouble)
+    return exit_height(without_payments(status.state) if EXIT_HELD in tags else status.state, channel)
+
+
 def _deadlines(status: Status, channel: Channel, view: ChannelView) -> Iterator[ChannelDeadline]:
-    if not view.closing_height and (height := exit_height(status.state, channel)) is not None:
+    if not view.closing_height and (height := _exit_height(status, channel)) is not None:
         yield ChannelDeadline(channel.id.hex(), "exit", height - status.tip)
     if view.ending is Ending.REVOKED and view.closing_height and view.waiting_sats:
         yield ChannelDeadline(
@@ -180,5 +186,5 @@ def _deadlines(status: Status, channel: Channel, view: ChannelView) -> Iterator[
 def _late(status: Status, channel: Channel, view: ChannelView) -> Iterator[LateDuty]:
     if view.sweep_height and not is_small(1_000 * view.waiting_sats):
         yield from late_duty(channel, "sweep", status.tip + 1 - view.sweep_height, is_signed=True)
-    elif not view.closing_height and (height := exit_height(status.state, channel)) is not None:
+    elif not view.closing_height and (height := _exit_height(status, channel)) is not None:
         yield from late_duty(channel, "exit", status.tip - height, is_signed=view.ending is Ending.OURS)

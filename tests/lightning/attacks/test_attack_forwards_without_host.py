@@ -46,6 +46,18 @@ def test_verdicts_that_are_kept_until_the_incoming_htlc_expires_find_the_outgoin
         assert (ours, len(world.channel.theirs[-1].balances.htlcs)) == (None, 1)
 
 
+def test_a_forward_that_expired_while_all_members_were_off_forces_its_exit():
+    world = ForwardNodes()
+    forward = world.forward()
+    for member in world.members:
+        world.nodes.stop(member.name)
+    world.nodes.mine_to(forward.expiry + 200)
+    for member in world.members:
+        member.restart()
+    world.nodes.listen()
+    assert world.down().exits_at(forward.expiry + 201)
+
+
 def test_only_a_certified_unforward_ends_the_duty():
     world = ForwardNodes()
     forward, claiming = world.start(), world.members[0].member.claiming

@@ -50,6 +50,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from cluster.signer.peers.heartbeats import HIDDEN_AFTER_MS
 from lightning.claim_fees import Pricing
+from lightning.htlc_deadlines import without_payments
 from lightning.log.capacity import is_small
 from lightning.log.state import ISOLATION_RULES, Channel, State
 from lightning.views import ClaimKind
@@ -300,7 +301,10 @@ class _Watched:
         self._exit_height: int | None = None
         self._is_spent = outlook.sight.traces[channel.id].closing is not None
         if not self._is_spent:
-            versions = ((state, state.channel(channel.id)) for state in member.membership.possible)
+            states = member.membership.possible
+            if member.expiries.is_missed(channel.id):
+                states = list(map(without_payments, states))
+            versions = ((state, state.channel(channel.id)) for state in states)
             heights = (exit_height(state, version) for state, version in versions if version is not None)
             self._exit_height = min((height for height in heights if height is not None), default=None)
 

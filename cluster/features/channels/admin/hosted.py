@@ -6,20 +6,32 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.coordinator.coordinator import Coordinator
+from cluster.features.channels.admin.findings import CRITICAL
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 
 __all__ = ["hosted_health"]
 
 
 def hosted_health(coordinator: Coordinator) -> Iterator[ChannelHealth]:
-    """Yield the channels' figures and findings for each wallet that this coordinator hosts."""
+    """Yield the channels' figures and findings for each wallet that this coordinator hosts, or must warn of."""
     host = host_of(coordinator)
     for wallet_id, wallet in () if host is None else host.wallets.items():
+        name, parts = coordinator.keygen.wallets[wallet_id].charter.name, wallet.parts
+        held = tuple(
+            ChannelFinding(
+                "channel-at-risk", CRITICAL, f"channel {key.hex()[:16]}: {HELD_REASON}", HELD_ADVICE
+            )
+            for key in parts.members.held_exits()
+        )
+        health = ChannelHealth(
+            name, parts.group.t, parts.group.w, len(parts.records.state.channels), findings=held
+        )
         if wallet.accounts.is_following:
-            name = coordinator.keygen.wallets[wallet_id].charter.name
-            group, status = wallet.parts.group, wallet.accounts.status()
-            status = replace(status, refused_forwards=wallet.money.refused_forwards())
-            yield with_abilities(ChannelHealth(name, group.t, group.w, len(status.state.channels)), status)
+            status = replace(wallet.accounts.status(), refused_forwards=wallet.money.refused_forwards())
+            yield with_abilities(health, status)
+        elif held:
+            yield health

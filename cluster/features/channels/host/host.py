@@ -125,7 +125,7 @@ class Host:
             with self._contained():
                 if isinstance(request.asks, BookPiece) and request.asks.brief:
                     self._due_ms = due_ms
-                    self._reply(message, answer_briefly(wallet.parts, request.asks), turn)
+                    self._reply(message, answer_briefly(wallet.parts, request.asks, header.sender), turn)
                 else:
                     self._has_news |= not isinstance(request.asks, Query)
                     self._reply(

@@ -18,6 +18,7 @@ from cluster.features.channels.host.preimages import Opener, Preimages
 from cluster.features.channels.host.records import HostRecords, Note, PeerAhead, store
 from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelf, Shelves
+from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.ability import Condition, condition_of
 from cluster.features.channels.protocol.books import ReserveBook
@@ -61,6 +62,7 @@ class WalletParts:
     opener: Opener
     peers_ahead: Shelf[PeerAhead]
     reserved_books: Shelf[ReserveBook]
+    suspended: SuspendedClients
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""

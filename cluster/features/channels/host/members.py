@@ -306,6 +306,11 @@ class Members:
         """Return how many members say that they approved a channel's exit and lack the transaction."""
         return len([report for report in self.reports().values() if channel_id in report.exiting])
 
+    def held_exits(self) -> list[bytes]:
+        """Return the channels whose exit more than f members hold back."""
+        counts = Counter(key for report in self.reports().values() for key in set(report.held_exits))
+        return sorted(key for key, count in counts.items() if count > self._group.f)
+
     def verdicts(self, fact: Fact) -> tuple[Verdict, ...]:
         """Return the members' current, valid statements of a fact."""
         return tuple(stated[fact] for _, stated in sorted(self._verdicts.items()) if fact in stated)

@@ -282,6 +282,7 @@ class Receiver:
             or (stored and stored.metadata)  # accepted before, and this host may have missed the preimage
             or issued.preimage
             or issued.is_cancelled
+            or issued.client in self._wallet.suspended  # its lock may not open, which closes the channel
             or state.accepted_for(part.htlc.payment_hash)
         ):
             return None

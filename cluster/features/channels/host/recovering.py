@@ -51,6 +51,7 @@ class Recovery:
         """Carry out a client's request, and return this coordinator's account."""
         succession, refused = self._succession, None
         try:
+            self._wallet.suspended.check_request(message.header.sender, asks)
             self._carry_out(asks, message)
         except Refusal as refusal:
             refused = shown(refusal)

@@ -64,9 +64,10 @@ def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook
     return 0
 
 
-def answer_briefly(wallet: WalletParts, piece: BookPiece) -> PieceTaken:
+def answer_briefly(wallet: WalletParts, piece: BookPiece, client: bytes) -> PieceTaken:
     """Store a piece of a book. The largest has 16,513, so this must not depend on the channels."""
     try:
+        wallet.suspended.check(client)
         return PieceTaken(about_books(wallet, piece))
     except Refusal as refusal:
         return PieceTaken(refused=shown(refusal))

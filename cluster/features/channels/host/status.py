@@ -15,8 +15,10 @@ from cluster.features.channels.host.proposals import most_bits
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
 from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
+from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import (
+    EXIT_HELD,
     MAX_BOOKS,
     MAX_ENDED,
     HostedChannel,
@@ -175,9 +177,9 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
         return None if refusal is None else shown(refusal)
     at_ms, now_ms = hosted.troubled_at_ms, hosted.wallet.context.now_ms
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
-    if is_recent or not hosted.wallet.log.leads:
+    if is_recent:
         return hosted.note.trouble
-    refusal = lasting_trouble(workers, phase, uncovered)
+    refusal = lasting_trouble(workers, phase, uncovered) if hosted.wallet.log.leads else _held_exit(hosted)
     return hosted.note.trouble if refusal is None else shown(refusal)
 
 
@@ -186,11 +188,17 @@ def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection
     hosted = workers.hosted
     return (
         claim_warning(hosted)
+        or _held_exit(hosted)
         or overdue_funding(hosted)
         or _obstacle(workers)
         or lacking_views(hosted.wallet, hosted.channel)
         or _advice(hosted, phase, uncovered)
     )
+
+
+def _held_exit(hosted: Hosted) -> Refusal | None:
+    is_held = hosted.id in hosted.wallet.members.held_exits()
+    return Refusal(EXIT_HELD, f"{HELD_REASON}; {HELD_ADVICE}") if is_held else None
 
 
 def _obstacle(workers: ChannelWorkers) -> Refusal | None:

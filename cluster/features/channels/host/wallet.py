@@ -38,6 +38,7 @@ from cluster.features.channels.host.returning import Returns
 from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.succession import Succession
+from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.host.visits import Visits
@@ -85,7 +86,10 @@ class HostedWallet:
         log = LogLeader(group, context, members, rounds, records, leads)
         payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
         kept = shelves.add("peers-ahead", PeerAhead), shelves.add("reserved-books", ReserveBook)
-        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, *kept)
+        suspended = SuspendedClients(group, context, shelves)
+        self.parts = WalletParts(
+            group, key, context, peers, records, members, rounds, log, *payments, *kept, suspended
+        )
         log.expects_answer = self.parts.expects_answer
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self.visits = Visits(self.parts)
@@ -167,6 +171,7 @@ class HostedWallet:
         if report is not None:
             self.visits.take_report(parts.members.reports().get(member), report)
             parts.members.take_report(member, report)
+            parts.suspended.take_report(member, report.suspended)
             self._claims.report(member, report.claims, parts.context.now_ms)
             if parts.log.leads:
                 self.money.take_report(member, report)
@@ -188,6 +193,7 @@ class HostedWallet:
         if isinstance(request.asks, HostAsks):
             return self._recovery.answer(request.asks, message)
         try:
+            self.parts.suspended.check_request(message.header.sender, request.asks)
             if isinstance(request.asks, BookPiece | CheckSpace | ReserveBook):
                 book_bytes = requests.about_books(self.parts, request.asks, message.header.sender)
             elif isinstance(request.asks, AcceptChannels):
@@ -209,20 +215,21 @@ class HostedWallet:
                 return None
             refused = shown(refusal)
         self.run()
+        return replace(self._status_for(message.header.sender), book_bytes=book_bytes, refused=refused)
+
+    def _status_for(self, client: bytes) -> Status:
         self.accounts.follow(at_once=True)
         status, addresses = self.accounts.status(), self.addresses.shown()
         status = replace(
             status,
-            channels=tuple(
-                rival_closes.shown_to(self.parts, message.header.sender, it) for it in status.channels
-            ),
+            channels=tuple(rival_closes.shown_to(self.parts, client, it) for it in status.channels),
             acceptance=self.inviter.account(),
             settlements=self.money.settlements.shown(),
             forwards=self.money.earnings.account(),
             refused_forwards=self.money.refused_forwards(),
         )
-        end = self.money.invoices.receipts.end(message.header.sender)
-        return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses, receipts_end=end)
+        end = self.money.invoices.receipts.end(client)
+        return replace(status, addresses=addresses, receipts_end=end)
 
     def answer_payments(self, asks: PaymentAsks | FetchInvoice, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""
@@ -230,6 +237,7 @@ class HostedWallet:
         try:
             if not isinstance(asks, AskReceipts | AskForwards):  # a former host alone knows those of its time
                 requests.check_host(self.parts)
+            self.parts.suspended.check_request(message.header.sender, asks)
             if isinstance(asks, FetchInvoice):
                 self.fetcher.ask(asks.request, message)
             else:

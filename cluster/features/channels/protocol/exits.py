@@ -13,6 +13,12 @@ from lightning.log.sessions import exit_tx, label_of
 from lightning.log.state import Channel
 from lightning.log.steps import Entry, Take
 
+HELD_REASON = (
+    "a payment expired while members were off, so they do not close by force: their state may be an old copy"
+)
+HELD_ADVICE = "bring the peer back, or close with --force only if no machine was restored from a copy"
+"""What members, coordinators and clients say of an exit that is held back."""
+
 
 def latest_take(channel_id: bytes, entries: Iterable[Entry | None]) -> Entry | None:
     """Return the entry that takes the channel's commitment with the latest exit lock, if any takes one."""

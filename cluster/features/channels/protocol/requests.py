@@ -51,7 +51,10 @@ FORCE_RISK = "do not go on if the machines were restored from a copy: closing wi
 PEER_AHEAD = "peer-ahead"
 """The tag of a channel's trouble if its peer claims a later state, and has not proved it."""
 
-AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
+EXIT_HELD = "channel-exit-held"
+"""The tag of a channel's trouble while members hold its exit back, because a payment expired while they were off."""
+
+AGAINST_FORCE = frozenset({EXIT_HELD, PEER_AHEAD, STATE_OLD})
 """The tags of the troubles that warn against a forced close."""
 
 MAX_ENDED = 96

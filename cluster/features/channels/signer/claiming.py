@@ -182,13 +182,13 @@ class Claiming:
         """Return True if the chain or a coordinator has shown this member a preimage that the log lacked."""
         return self.preimages.is_stored(payment_hash)
 
-    def overdue(self) -> set[bytes]:
-        """Return the channels that an HTLC forces to exit, by this member's own view or by one that it is shown."""
-        outlooks = (self.look(), *(view.look() for view in self._shown.values()))
-        return {key for outlook in outlooks if outlook is not None for key in outlook.overdue}
+    def overdue(self, *, with_payments: bool = True) -> set[bytes]:
+        """Return the channels with an overdue HTLC, by this member's own view or by one that it is shown."""
+        seen = filter(None, (self.look(), *(view.look() for view in self._shown.values())))
+        return {key for it in seen for key in (it.overdue if with_payments else it.overdue_without_payments)}
 
     def is_overdue(self, channel_id: bytes) -> bool:
-        """Return True if an HTLC forces this channel to exit."""
+        """Return True if this channel has an overdue HTLC."""
         return channel_id in self.overdue()
 
     def report(self, now: Now) -> OnChainReport:

@@ -89,7 +89,14 @@ class DebtsUnknown(Value, frozen=True, tag="debts-unknown"):
     wall_ms: U63
 
 
-_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | DebtsUnknown
+class TipSeen(Value, frozen=True, tag="tip"):
+    """Up to block `height`, this member has missed no expiry of a payment in this channel."""
+
+    channel: Bytes32
+    height: U32
+
+
+_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | DebtsUnknown | TipSeen
 
 
 class Decision(Value, frozen=True):
@@ -109,6 +116,7 @@ class Decisions:
         self.ended: dict[bytes, SpendEnded] = {}
         self.loans: dict[bytes, Loan] = {}
         self.unknown = DebtsUnknown(b"", 0)
+        self.tips: dict[bytes, int] = {}
         self._last_expiry = 0
 
     def store(self, made: _Made, turn: Turn) -> None:
@@ -135,14 +143,19 @@ class Decisions:
                     del self.loans[made.id]
             case DebtsUnknown():
                 self.unknown = made
+            case TipSeen():
+                self.tips[made.channel] = made.height
             case ForwardsJudged():
                 self._last_expiry = made.last_expiry
 
     def needs(self, entry: Body) -> bool:
-        """Return False for a verdict that never entered the log and no longer can, and for a replaced loan."""
+        """Return False for a verdict that never entered the log and no longer can, and for a replaced loan or tip."""
         made = decode(entry.payload, Decision).made if isinstance(entry, ChannelVerdictRecord) else None
         if isinstance(made, ForwardsJudged):
             return made.last_expiry == self._last_expiry
+        if isinstance(made, TipSeen):
+            is_logged = self._membership.state.channel(made.channel) is not None
+            return is_logged and self.tips.get(made.channel) == made.height
         if isinstance(made, Loan):
             return self.loans.get(made.id) == made
         return (

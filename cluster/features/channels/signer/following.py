@@ -56,6 +56,8 @@ class Follower:
         self._membership = membership
         self._secrets, self._check = secrets, check
         self.listeners: list[Listener] = []
+        self.on_acknowledged: Callable[[State], None] = lambda state: None
+        """Gets the state after each entry that the member acknowledges for the first time."""
         self.source, self.receiver = Source(), Receiver()
         self._free_entries = MAX_FREE_ENTRIES
         self._paid_until_ms = 0
@@ -131,6 +133,7 @@ class Follower:
             self._check(order.entry, turn.now)
             self._keep(acknowledged, turn)
             self._make_exit_nonces(acknowledged, turn)
+            self.on_acknowledged(acknowledged.state)
         return Acked(acknowledged.ack)
 
     def _goes_last(self, order: Propose) -> bool:

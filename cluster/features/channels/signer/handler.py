@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.orders import Order, Reply
-from cluster.features.channels.protocol.reports import Replies, Report
+from cluster.features.channels.protocol.reports import HOLDS_REVISION, MAX_SUSPENDED, Replies, Report
 from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
 from cluster.features.channels.signer.backups import backup_items
@@ -77,6 +77,7 @@ class ChannelHandler:
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
         self._boots: dict[bytes, bytes] = {}
+        self._revisions: dict[bytes, int] = {}
         self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -167,8 +168,9 @@ class ChannelHandler:
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
         return not kinds <= _ONLY_SIGNING
 
-    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
+    def greeted(self, coordinator: bytes, boot_id: bytes, revision: bytes) -> None:
         """Make the addresses and reports due for a coordinator that has restarted."""
+        self._revisions[coordinator] = int.from_bytes(revision)
         if self._boots.get(coordinator) != boot_id:
             self._boots[coordinator] = boot_id
             self.addresses.greeted(coordinator)
@@ -195,10 +197,18 @@ class ChannelHandler:
             if member.membership.continuity.tick(turn):
                 # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.
                 turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))
-            self._reports[wallet_id] = self._with_versions(member, member.report(turn))
+            report = replace(
+                member.report(turn), held_exits=member.expiries.held(), suspended=self._suspended()
+            )
+            self._reports[wallet_id] = self._with_versions(member, report)
             self._report(wallet_id, self._reports[wallet_id], turn)
             self.exchanges[wallet_id].tick(self._reports[wallet_id], turn)
         return self._reports != before
+
+    def _suspended(self) -> tuple[bytes, ...]:
+        """Return the suspended keys. A removed client stays among them, or its invoices would be payable again."""
+        keys = sorted(self._judge.suspensions.keys, key=lambda key: (self._roster.client(key) is None, key))
+        return tuple(keys[:MAX_SUSPENDED])
 
     def _with_versions(self, member: Member, report: Report) -> Report:
         """Add what the host must know before it moves the log to the newest rules."""
@@ -225,6 +235,8 @@ class ChannelHandler:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
-                body = ChannelPayload(encode(Replies(report=report)))
+                is_older = self._revisions.get(coordinator, 0) < HOLDS_REVISION
+                readable = replace(report, held_exits=(), suspended=()) if is_older else report
+                body = ChannelPayload(encode(Replies(report=readable)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

@@ -28,6 +28,7 @@ from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.missed_expiries import MissedExpiries
 from cluster.features.channels.signer.older import check_may_open, check_upgrade
 from cluster.features.channels.signer.outlook import AT_RISK
 from cluster.features.channels.signer.own_closes import OwnCloses
@@ -131,10 +132,12 @@ class Member:
         self._failures = FailureCheck(membership, judge, self.claiming)
         self.follower = Follower(membership, secrets, self._check_entry)
         self.closes = OwnCloses(membership, judge, self.claiming)
-        self.exits = Exits(membership, secrets, self.claiming.is_overdue, self.closes)
         self.coming_back = ComingBack(membership, secrets, judge)
         self.follower.listeners.append(self.coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
+        self.expiries = MissedExpiries(membership, self.claiming, self.judging)
+        self.follower.on_acknowledged = self.expiries.note_acknowledged
+        self.exits = Exits(membership, secrets, self.expiries.forces_exit, self.closes)
         self.stakes = Stakes(membership, self.claiming, self.judging.gate)
         self.hosts = Hosts(membership, secrets, judge, self.judging)
         self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
@@ -186,18 +189,22 @@ class Member:
 
     # Reports.
 
-    def report(self, turn: Turn) -> Report:
-        """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+    def _tick(self, turn: Turn) -> None:
         self._unstored.tick(turn)
         self.hosts.follow(turn)
         self.judging.gate.tick(turn)
         self.claiming.remember(turn)
+        self.expiries.tick(turn)
         self.closes.tick(turn)
         self.stakes.tick(turn)
         self.loans.tick(turn)
+
+    def report(self, turn: Turn) -> Report:
+        """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        self._tick(turn)
         membership, on_chain = self.membership, self.claiming.report(turn.now)
         warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
-        warnings += self.forwards.warnings()
+        warnings += self.forwards.warnings() + self.expiries.warnings()
         for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
         self.warnings = warnings

@@ -15,12 +15,12 @@ from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_c
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
 from lightning.forward_duties import may_state, overdue_outgoing, passed_on
-from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue
+from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue, without_payments
 from lightning.htlc_duties import HtlcOutputs, Knowledge, forward_rank
 from lightning.log.failing import paying_channels
 from lightning.log.receiving import EXIT_BLOCKS, deadlines_of
 from lightning.log.sizes import max_channels
-from lightning.log.state import ISOLATION_RULES, Channel
+from lightning.log.state import ISOLATION_RULES, Channel, State
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight
 from lightning.values import MAX_CHANNELS
@@ -137,8 +137,15 @@ class Outlook:
     @cached_property
     def overdue(self) -> set[bytes]:
         """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
+        return self._overdue_in(*self._membership.possible)
+
+    @cached_property
+    def overdue_without_payments(self) -> set[bytes]:
+        """Those of them that an accepted or forwarded HTLC forces to exit."""
+        return self._overdue_in(*map(without_payments, self._membership.possible))
+
+    def _overdue_in(self, certified: State, *others: State) -> set[bytes]:
         member, tip = self._membership, self.sight.tip
-        certified, *others = member.possible
         due = {it for it in overdue(certified, tip) if not member.has_ended_htlcs(it)}
         due.update(*(overdue_outgoing(state, tip) for state in (certified, *others)))
         return due.union(*(overdue(state, tip) for state in others))

@@ -132,7 +132,7 @@ class Payer:
         ended: dict[bytes, list[bytes]] = {}
         for payment_id, request in _by_id(asks.requests).items():
             try:
-                found = self._take(payment_id, request, message)
+                found = self._take(payment_id, request, message, is_withdrawn=asks.are_withdrawn)
             except Refusal as refusal:
                 refused.append(PaymentNews(payment_id, Progress.JUDGING, trouble=shown(refusal)))
                 continue
@@ -253,7 +253,9 @@ class Payer:
             self._quotes.use(client, 1 - HARD_QUOTE, now_ms)
         return quoted
 
-    def _take(self, payment_id: bytes, request: SignedMessage, message: Message) -> Pending | bytes:
+    def _take(
+        self, payment_id: bytes, request: SignedMessage, message: Message, *, is_withdrawn: bool
+    ) -> Pending | bytes:
         """Return the open payment with this id, which may be new, or the payload that ended it."""
         outer, roster = message.header, self._wallet.context.roster
         client = header_of(request.letter).sender
@@ -276,6 +278,8 @@ class Payer:
         payload = self._ledger.ending(payment_id)
         if payload is not None and any(end.payment == pending.payment for end in _read(payload).ends()):
             return payload
+        if not is_withdrawn:  # a cancellation needs its proof
+            self._wallet.suspended.check(outer.sender)
         self._arrivals.add(pending)
         return pending
 
