@@ -341,7 +341,7 @@ def test_only_the_owner_pays_an_invoice_that_a_paid_link_has_named(purse):
         assert refusal(refused) == PAIRED and MINER in refused["error"]["text"]
     assert pay(purse, invoice, "--again")["outcome"] is None
     assert purse.queue({"new": invoice})[0].code == PAIRED[0]
-    for words in ((link,), (link, "--via", "channel", "--ignore-link"), (invoice, "--key", "first")):
+    for words in ((link,), (link, "--via", "channel", "--ignore-link"), (link, "--key", "first")):
         assert pay(purse, *words)["outcome"] == "already_paid"
     assert sent(purse) == (0, 0)
     wallet = assent.Wallet.open("client", name="channels", passphrase=SECRET)

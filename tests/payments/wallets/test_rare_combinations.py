@@ -74,7 +74,7 @@ def test_a_link_whose_retry_paid_its_address_is_not_paid_again(history, first):
         known[hashed] = kept
     assert history._type("pay", *BILL, "--key", "second", "--replaces", "first", *FEE)["outcome"] == "paid"
     history.mine(7)
-    assert history._type("pay", invoice)["outcome"] == "already_paid"
+    assert history._type("pay", invoice)["error"]["code"] == "named-in-paid-link"
 
 
 def test_a_link_that_a_new_key_has_paid_is_not_retried(history):
