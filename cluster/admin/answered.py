@@ -18,6 +18,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.sources import RefusedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import MAGIC
@@ -28,12 +29,14 @@ from taproot import Spend
 
 __all__ = ["Answered", "Asked"]
 
-_KINDS = frozenset({"request", "judged", "answer", "unlocked-answer", "person-said", "signed", "final"})
+_KINDS = frozenset(
+    {"request", "judged", "answer", "unlocked-answer", "person-said", "signed", "final", "spent-refused"}
+)
 
 
 @dataclass(slots=True)
 class Asked:
-    """One stored request. `is_final` is True if the device has verified its fully signed transaction."""
+    """One stored request. `is_final` is True if the device has seen it fully signed or mined."""
 
     id: bytes
     wallet_id: bytes
@@ -157,7 +160,7 @@ class Answered:
                 self.replied_at_ms[reply.body.spend_id] = reply.body.said_at_ms
             case SignedRecord():
                 self._signed.add(entry.spend_id)
-            case FinalRecord() if entry.request_id in self.requests:
+            case FinalRecord() | RefusedSpend() if entry.request_id in self.requests:
                 self.requests[entry.request_id].is_final = True
 
     def _judged(self, entry: JudgedRecord) -> None:

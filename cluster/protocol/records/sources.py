@@ -49,3 +49,10 @@ class UnrequestedSpend(Body, frozen=True):
     outpoints: tuple[tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]], ...]
     payments: tuple[tuple[bytes, Sats], ...]
     height: Count
+
+
+class RefusedSpend(Body, frozen=True):
+    """The chain backend showed the transaction of a request that this node had refused."""
+
+    txid: Bytes32
+    request_id: Bytes32

@@ -121,7 +121,7 @@ from cluster.protocol.records.precedents import (
 )
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
-from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
+from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 
 KINDS: dict[str, type[Body]] = {
@@ -210,6 +210,7 @@ KINDS: dict[str, type[Body]] = {
     "lineage": LineageRecord,
     "chain-seen": ChainSeen,
     "chain-facts": ChainFactsRecord,
+    "spent-refused": RefusedSpend,
     "spent-unheard": UnrequestedSpend,
     "followed-from": FollowedFrom,
     "oracle-conflict": OracleConflict,

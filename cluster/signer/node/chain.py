@@ -14,11 +14,12 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Busy, Kind
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
-from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
+from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
 from cluster.protocol.requests.subject import spend_id_of
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.chain_report import ChainReport, Spent
 from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.refused_spends import refused_request
 from cluster.signer.node.ticket import Ticket
 from cluster.signer.node.tickets import Tickets
 from policy.profile.wording import sats
@@ -32,6 +33,9 @@ SPLIT, WENT_BACK, STANDS_STILL, UNREQUESTED_SPEND = (
     "spent-unheard",
 )
 """Alarm codes: backends disagree, the tip moved back, no new block arrived, or coins were spent without a request."""
+
+REFUSED_SPEND = "spent-refused"
+"""The code of the notice that a transaction which this node refused was mined."""
 
 _WRITTEN_EVERY_MS = 3_600_000
 _MAX_BLOCK_GAP_MS = 4 * 3_600_000
@@ -67,6 +71,7 @@ class ChainHandler:
         self._judge, self._wallets, self._tickets = judge, wallets, tickets
         self._has_blocks = network != "regtest"  # regtest blocks are mined on demand
         self._unrequested: dict[bytes, int] = {}
+        self._refused: set[bytes] = set()
         self._is_counted = True
         self._waits_until_ms: int | None = None
         self.newest: ChainSeen | None = None
@@ -92,6 +97,8 @@ class ChainHandler:
             self.newest, self.counted_to = entry, entry.height
         elif isinstance(entry, UnrequestedSpend):
             self._unrequested[entry.txid] = entry.at_ms
+        elif isinstance(entry, RefusedSpend):
+            self._refused.add(entry.txid)
         elif isinstance(entry, OracleConflict):
             self.conflicts[entry.key] = entry
         elif isinstance(entry, FollowedFrom):
@@ -179,6 +186,8 @@ class ChainHandler:
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
                 is_known = spent.txid in self._unrequested or self._was_requested(wallet_id, spent)
+                if is_known and spent.txid not in self._refused:
+                    self._note_if_refused(wallet_id, spent, turn)
                 if is_known or spent.txid in self._unexplained or self.is_claim(wallet_id, spent, turn):
                     continue
                 if self.lacks_code(wallet_id) or self.may_be_claim(wallet_id, spent):
@@ -202,7 +211,10 @@ class ChainHandler:
                 return self._tickets.knows_transfer(transfer_id(spent.unsigned_tx), wallet_id, coins)
             except PsbtRefused:  # an input has a scriptSig
                 return False
-        spend_ids = {
+        return self._tickets.knows_spend(self._spend_ids(wallet_id, spent), wallet_id, coins)
+
+    def _spend_ids(self, wallet_id: bytes, spent: Spent) -> set[bytes]:
+        return {
             spend_id_of(
                 wallet_id,
                 spent.unsigned_tx,
@@ -212,7 +224,15 @@ class ChainHandler:
             for leaf in self._wallets[wallet_id].routes
             for sighash in (SIGHASH_DEFAULT, SIGHASH_ALL)
         }
-        return self._tickets.knows_spend(spend_ids, wallet_id, coins)
+
+    def _note_if_refused(self, wallet_id: bytes, spent: Spent, turn: Turn) -> None:
+        """Tell the owner of a spend that this node refused. Showing it the request must not silence a theft."""
+        request_id = refused_request(self._tickets, self._spend_ids(wallet_id, spent))
+        if request_id is not None:
+            turn.store(RefusedSpend(turn.now.wall_ms, spent.txid, request_id), wallet_id)
+            text = f"{sats(spent.leaving_sats)} was spent by a transaction that this node refused: "
+            name = self._wallets[wallet_id].charter.name
+            turn.notify(Notice(request_id, name, text + spent.txid[::-1].hex(), REFUSED_SPEND))
 
     def _count(self, wallet_id: bytes, spent: Spent, height: int, turn: Turn) -> None:
         entry = UnrequestedSpend(

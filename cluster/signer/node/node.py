@@ -307,6 +307,7 @@ class Node(Handlers):
             gained_ms = self.clocks.confirm(turn, by_peers=True)
             self.freezes.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
+        self._drop_suspended_routers()
         self.freezes.tick(turn)
         self.heads.tick(turn)
         self.beats.tick(turn)
@@ -341,6 +342,14 @@ class Node(Handlers):
             members_due,
             *parts_due,
         )
+
+    def _drop_suspended_routers(self) -> None:
+        """Stop using a suspended coordinator at once. It could withhold the `Hello` at which that is checked too."""
+        for coordinator in filter(self._is_rescue_only, self._coordinators):
+            if coordinator in self.routers:
+                self.routers.remove(coordinator)
+            if self.policies.payee_gate is not None:
+                self.policies.payee_gate.drop(coordinator)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(

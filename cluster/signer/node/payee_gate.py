@@ -64,9 +64,13 @@ class PayeeGate(Part):
             if self.handler is not None:
                 self.handler.sync.link(hello.sender, hello.boot_id)
         else:
-            self._carriers.pop(hello.sender, None)
-            if self.handler is not None:
-                self.handler.sync.links.pop(hello.sender, None)
+            self.drop(hello.sender)
+
+    def drop(self, coordinator: bytes) -> None:
+        """Stop exchanging dossiers with a coordinator."""
+        self._carriers.pop(coordinator, None)
+        if self.handler is not None:
+            self.handler.sync.links.pop(coordinator, None)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Take a coordinator's dossiers. If the code does not load, the node goes on signing without them."""

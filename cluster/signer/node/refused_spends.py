@@ -1,0 +1,37 @@
+"""Notices that a transaction which this node refused was mined, although no coordinator may report its signatures."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.journal import JudgedRecord
+from cluster.protocol.records.past import request_mark, spend_mark
+from cluster.protocol.records.table import read
+from cluster.signer.node.ticket import trace_of
+from cluster.signer.node.tickets import Tickets
+
+
+def refused_request(tickets: Tickets, spend_ids: Collection[bytes]) -> bytes | None:
+    """Return the id of a request for one of these spends that this node refused, or None.
+
+    It is None too if the node has signed or approved any request for them.
+    """
+    judged = (item for item in tickets.whole.values() if item.judged and item.judged.spend_id in spend_ids)
+    traces = [
+        *map(trace_of, judged),
+        *(item for item in tickets.ended.values() if item.spend_id in spend_ids),
+    ]
+    if any(trace.signed for trace in traces):
+        return None
+    verdicts = {trace.request_id: trace.decision for trace in traces}
+    for spend_id in spend_ids:
+        for entry in map(read, tickets.chain.find(spend_mark(spend_id))):  # the newest comes first
+            if isinstance(entry, JudgedRecord):
+                verdicts.setdefault(entry.request_id, Decision(entry.decision))
+    archived = (record for request_id in verdicts for record in tickets.chain.find(request_mark(request_id)))
+    if Decision.APPROVE in verdicts.values() or any(record.kind == "signed" for record in archived):
+        return None
+    return next(
+        (request_id for request_id, decision in verdicts.items() if decision is Decision.REFUSE), None
+    )
