@@ -15,7 +15,7 @@ from assent.node import Node as ControlledNode
 from assent.node import Signer
 from cluster.admin.pending import DecisionResult, Matter, PolicySet
 from cluster.admin.replies import FreezeState
-from cluster.errors import UsageError
+from cluster.errors import UsageError, Waiting
 from cluster.signer.judge.profiles import Texts
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -117,7 +117,9 @@ class Node(ControlledNode):
         A tighter policy applies at once. A looser one raises Waiting with the code `policy-change-pending`, and
         applies by itself after the consents and the cooldown that the active policy requires. Without `wallet`, a
         change of the rescue is also proposed for channel wallets with the same address or none; see `changes`.
+        If only that fails, raises StateError with the code `rescue-not-copied`.
         """
+        from assent._device.policies.channel_rescues import check_copied
         from assent._device.policies.setting import set_at_running_node
 
         check_type((os.PathLike, str, Texts), texts=texts)
@@ -126,9 +128,13 @@ class Node(ControlledNode):
             texts = read_profile_text(texts, self.datadir.network)
         elif not isinstance(texts, Texts):
             texts = read_profile_files(Path(texts), None, self.datadir.network)
-        result, _ = set_at_running_node(ControlledNode(self.datadir), texts, wallet, signer or self._signer())
+        result, rescues = set_at_running_node(
+            ControlledNode(self.datadir), texts, wallet, signer or self._signer()
+        )
+        check_copied(rescues, result.change)
         if result.change is not None:
-            raise change_waits(result.change)
+            lines = [str(change_waits(result.change)), *(rescue.describe() for rescue in rescues)]
+            raise Waiting("; ".join(lines), code="policy-change-pending")
         return result
 
     def _signer(self) -> Signer:

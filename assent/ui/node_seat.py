@@ -15,16 +15,20 @@ from assent._device.approvals import with_fingerprint
 from assent._device.members.voters import NodeVoter
 from assent._device.monitoring.checks import faults_of
 from assent._device.monitoring.readings import Reading, Role, device_parties, read_parties
+from assent._device.policies.channel_rescues import check_copied
+from assent._device.policies.setting import rescues_after, set_at_running_node
 from assent.node import Node
 from assent.ui.member_changes import VERBS, MemberChanges
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, DeviceShown, Facts, not_allowed
 from cluster.admin import requests
 from cluster.admin.draft_verbs import FindPsbt
+from cluster.admin.limit_replies import PolicyReview
 from cluster.admin.limit_verbs import EditLimits, GetLimits, ReviewPolicy
 from cluster.admin.member_requests import ListMembers
 from cluster.admin.payee_requests import ListPayees
 from cluster.admin.pending import Approvals, CopyAwaited, RequestShown
+from cluster.admin.policies import texts_in
 from cluster.admin.refusals import ListRefusals, OwnView
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import AuthenticationError, ClusterError, StateError
@@ -32,6 +36,7 @@ from cluster.features.phone.device.chosen_files import review_files
 from cluster.process.device_connection import now
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.requests.subject import request_number
+from cluster.signer.judge.profiles import Texts
 
 __all__ = ["NodeSeat"]
 
@@ -70,10 +75,16 @@ class NodeSeat(Node):
         if kind is None or "token" in request:
             raise not_allowed()
         parsed = kind.from_json(request)
+        if isinstance(parsed, ReviewPolicy) and parsed.id is None:
+            return dict(to_builtins(self._review_draft(parsed)))
         is_approval = isinstance(parsed, requests.Decide) and parsed.yes
         if not (is_approval or kind.needs_proof):
             return dict(to_builtins(self._call(parsed)))
         sign = _proven(owner).keys.identity().sign
+        if isinstance(parsed, requests.SetPolicy):
+            result, rescues = set_at_running_node(self, texts_in(parsed), parsed.wallet, sign)
+            check_copied(rescues, result.change)
+            return dict(to_builtins(result))
         if isinstance(parsed, requests.Decide):
             self._check_approvable(parsed.id.hex())
         return dict(to_builtins(self._call_as_owner(parsed, sign)))
@@ -121,6 +132,11 @@ class NodeSeat(Node):
     def call(self, request: requests.Request[R]) -> R:
         """Send one of the dashboard's own requests, which the page cannot make."""
         return self._call(request)
+
+    def _review_draft(self, request: ReviewPolicy) -> PolicyReview:
+        review = self._call(request)
+        plans = rescues_after(self, Texts(request.text, request.base), request.wallet)
+        return replace(review, warnings=(*review.warnings, *(plan.shown.describe() for plan in plans)))
 
     def _approve_typed(self, request_id: str, owner: Owner) -> str:
         """Approve even if the node does not ask yet, because a budget may run out before the request is signed."""

@@ -30,6 +30,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, destinations_between, rule_of
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
@@ -153,6 +154,8 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
 def _other_rescues(node: Node, judge: PolicyJudge, new: Profile) -> Iterator[str]:
     """Yield a warning for each wallet that a change of the node's rescue address does not reach."""
     for wallet_id, wallet in node.keygen.wallets.items():
+        if is_channel_wallet(wallet.charter):  # the dashboard proposes the change for it too
+            continue
         own = judge.profiles.profile_for(wallet_id) if wallet_id in judge.profiles.kept else None
         if own is not None and own.rescue_scripts != new.rescue_scripts:
             yield f"wallet {wallet.charter.name} has a policy of its own, so change the rescue address there too"

@@ -19,7 +19,7 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.signer.judge.profiles import Texts
 
-__all__ = ["set_at_running_node", "set_policy"]
+__all__ = ["rescues_after", "set_at_running_node", "set_policy"]
 
 
 def set_policy(
@@ -47,11 +47,13 @@ def set_at_running_node(
     node: Node, texts: Texts, wallet: str, signer: Signer
 ) -> tuple[PolicySet, list[ChannelRescue]]:
     """Propose a policy. Without a `wallet`, also propose a change of its rescue for the channel wallets."""
-    plans: list[RescuePlan] = []
-    if not wallet:
-        with suppress(
-            ClusterError
-        ):  # nothing may hold up a tightening, and the node reports an invalid policy
-            plans = plan_rescues(node, texts)
+    plans = rescues_after(node, texts, wallet)
     result = node.set_policy(texts, signer, wallet=wallet)
     return result, [propose_rescue(node, plan, signer) for plan in plans]
+
+
+def rescues_after(node: Node, texts: Texts, wallet: str) -> list[RescuePlan]:
+    """Return what setting this policy would mean for the rescues of the channel wallets."""
+    with suppress(ClusterError):  # nothing may hold up a tightening, and the node reports an invalid policy
+        return [] if wallet else plan_rescues(node, texts)
+    return []

@@ -14,7 +14,13 @@ from msgspec import Struct, structs
 from assent._client.members.boards import present_roster
 from assent._device.policies.allow_payee import own_changes
 from assent._device.policies.channel_policies import PolicyState, channel_policies, policy_state
-from assent._device.policies.channel_rescues import ChannelRescue, RescuePlan, plan_rescues, propose_rescue
+from assent._device.policies.channel_rescues import (
+    ChannelRescue,
+    RescuePlan,
+    plan_rescues,
+    propose_rescue,
+    replace_policy,
+)
 from assent._device.policies.copied_rules import Copied, rescue_addresses, with_copies, with_rescue_to
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.policies import active_texts
@@ -223,7 +229,7 @@ def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgr
     """Propose the upgrade to a running node. Call `plan.check` first."""
     upgrade = plan.upgrade
     if upgrade.state == "available":
-        result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
+        result = replace_policy(node, plan.texts, plan.wallet, signer)
         upgrade = structs.replace(
             upgrade, state="active" if result.in_force else "pending", change=result.change
         )

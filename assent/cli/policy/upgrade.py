@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from assent._device.policies.channel_rescues import check_copied
 from assent._device.policies.copied_rules import Copied
 from assent._device.policies.differences import difference_lines
 from assent._device.policies.policies import change_waits
@@ -109,6 +110,8 @@ def _propose(call: Call, node: Node, plan: UpgradePlan, *, yes: bool) -> PolicyU
         call.output.talk(
             "Another change is pending here. This tightening ends it, so propose it again afterwards."
         )
+    elif plan.replaces_pending and plan.upgrade.direction == "same":
+        call.output.talk("Another change is pending here. This takes it back.")
     elif plan.replaces_pending:
         call.output.talk(
             "Another change is pending here. The upgrade includes it, and its wait starts again."
@@ -123,10 +126,7 @@ def _propose(call: Call, node: Node, plan: UpgradePlan, *, yes: bool) -> PolicyU
 
 def _give(call: Call, result: PolicyUpgrade) -> None:
     """Print the result. Raise if the change of any wallet has failed or waits."""
-    for rescue in result.channel_wallets:
-        if rescue.state == "failed":
-            own = change_waits(result.change) if result.change else _OUTCOMES[result.state]
-            raise StateError(f"{rescue.describe()}; for the other wallets, {own}", code="rescue-not-copied")
+    check_copied(result.channel_wallets, result.change)
     change = result.change or next(
         (rescue.change for rescue in result.channel_wallets if rescue.change), None
     )

@@ -14,8 +14,8 @@ from assent._client.rescue.sweep import wallet_to_rescue
 from assent._device.doctor import find_problems
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.node import Node
-from cluster.admin.limit_verbs import ReviewPolicy
+from assent.ui.node_seat import NodeSeat
+from assent.ui.passphrase import Passphrases
 from cluster.errors import StateError, Waiting
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from taproot import Network, WalletPath
@@ -199,13 +199,54 @@ def test_policy_set_carries_a_new_address_and_a_removal_at_once(make):
     assert owner.addresses() == ["", ""]
 
 
-def test_the_python_api_carries_a_new_address_and_the_dashboards_review_warns(make):
-    owner = make()
+def by_python(owner, text):
+    with owner.home.running(), pytest.raises(Waiting) as waiting:
+        assent.Node.open("node0", passphrase="correct horse").set_policy(text)
+    assert all(change.hex()[:16] in str(waiting.value) for change in owner.pending)
+
+
+def by_dashboard(owner, text):
+    seat, draft = NodeSeat(owner.home.datadir), {"text": text, "base": "", "wallet": ""}
     with owner.home.running():
-        [warning] = Node(owner.home.datadir)._call(ReviewPolicy(with_rescue(SOLO, NEW), "", "")).warnings
-        assert "channels" in warning
-        with pytest.raises(Waiting):
-            assent.Node.open("node0", passphrase="correct horse").set_policy(with_rescue(SOLO, NEW))
+        [warning] = seat.ask({"do": "review-policy", **draft}, None)["warnings"]
+        assert "channels gets the change too" in warning and not owner.pending
+        _, proven = Passphrases(owner.home.datadir).prove("correct horse")
+        assert seat.ask({"do": "set-policy", **draft}, proven)["change"]
+
+
+@pytest.mark.parametrize("sets", [by_python, by_dashboard])
+def test_the_python_api_and_the_dashboard_carry_a_new_address(make, sets):
+    owner = make()
+    sets(owner, with_rescue(SOLO, NEW))
+    owner.waits()
+    assert owner.addresses() == [NEW, NEW]
+
+
+@pytest.mark.parametrize("sets", [by_python, by_dashboard])
+def test_the_python_api_and_the_dashboard_report_a_refusal_for_the_channel_wallet(make, monkeypatch, sets):
+    owner = make()
+    monkeypatch.setattr("cluster.signer.node.own_changes.MAX_A_DAY", 1)
+    with pytest.raises(StateError) as error:
+        sets(owner, with_rescue(SOLO, NEW))
+    assert error.value.code == "rescue-not-copied" and owner.pending.pop().hex()[:16] in str(error.value)
+
+
+@pytest.mark.parametrize(("cooldown", "address"), [("4d", LOST), ("47h", LOST), ("48h", NEW)])
+def test_the_channel_wallets_pending_address_ends_only_with_the_nodes(make, cooldown, address):
+    owner = make()
+    owner.types(CHANGE)
+    owner.sets(RESCUED.replace("cooldown: 48h", f"cooldown: {cooldown}"))
+    owner.waits()
+    assert owner.addresses() == [address, address]
+
+
+@pytest.mark.parametrize("wallet", ["", "--wallet channels"])
+def test_naming_the_active_address_again_takes_back_a_pending_one(make, wallet):
+    owner = make()
+    owner.types(CHANGE)
+    owner.waits()
+    owner.types(f"{CHANGE.replace(NEW, OTHER)} {wallet}", [5])
+    owner.types(f"{CHANGE} {wallet}", [0])
     owner.waits()
     assert owner.addresses() == [NEW, NEW]
 
