@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from assent._calls import UnlockedKeys, check_seconds, check_type, passphrase_required, with_outcome
 from assent._client import holdings
 from assent._client.client_device import reject_viewer
-from assent._client.held_programs import check_not_held
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payments.command import PaymentCommand
 from assent._client.records import wallet_of, wallets_of_client
@@ -77,8 +76,6 @@ class WalletAccess:
     def _paying(self, wait_s: float = 0, *, key: str | None = None) -> Iterator[PaymentCommand]:
         check_seconds(wait_s=wait_s)
         with self._connected("make or change payments") as (client, wallet):
-            if key is not None:  # the error has no outcome, since the earlier client may have paid
-                check_not_held(client.book, wallet.ledger.wallet_id)
             command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
             with command.reporting_outcome(needs_payment=key is None, key=key):
                 yield command

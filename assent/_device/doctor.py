@@ -16,6 +16,8 @@ from assent._client.backups.copies import (
     has_shares_outside,
     may_lack_channels,
 )
+from assent._client.held_programs import HoldReason
+from assent._client.hold.notices import held_wallets
 from assent._client.members.news import member_news, members_if_known
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
@@ -99,6 +101,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     client = datadir if config.is_client_or_viewer else datadir.beside("client")
     problems += renewal_problems(client)
     problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
+    problems += _check_hold(client)
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)
@@ -130,6 +133,13 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
             ProblemCode.RESHARING_UNFINISHED,
         }
         yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)
+
+
+def _check_hold(client: DataDir) -> Iterator[Problem]:
+    """Report each held wallet. A recovered client's owner, who can pay without resuming it, is only reminded."""
+    for held in held_wallets(client):
+        is_reminder = held.reason is HoldReason.NO_HISTORY and not held.payments
+        yield (Reminder if is_reminder else Problem)(ProblemCode.PROGRAMS_HELD, held.describe(), held.advice)
 
 
 def _check_service(datadir: DataDir, client: DataDir, progress: Progress) -> Iterator[Problem]:

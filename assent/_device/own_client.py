@@ -33,6 +33,7 @@ from cluster.protocol.members.copies import (
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import WalletCreationTime
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.backup import made_ms_in
@@ -99,9 +100,9 @@ def _client_config(node: Config, name: str) -> Config:
 def _records(node: Node, roster: Roster, wallets: list[str]) -> list[Record]:
     backups = [open_backup(node.backup(name).file.encode()) for name in wallets]
     history = joint_history([verified_history(roster.first), *(history_of(backup) for backup, _ in backups)])
-    return roster_records(history, time.time_ns() // 1_000_000) + wallet_records(
-        node, dict.fromkeys(wallets, (0, 0))
-    )
+    at_ms = time.time_ns() // 1_000_000
+    held = [note(ProgramsHeld(at_ms))] if wallets else []  # it knows none of the first device's keys
+    return [*roster_records(history, at_ms), *wallet_records(node, dict.fromkeys(wallets, (0, 0))), *held]
 
 
 def wallet_records(node: Node, used: Mapping[str, tuple[int, int]]) -> list[Record]:

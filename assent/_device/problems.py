@@ -17,6 +17,7 @@ class ProblemCode(StrEnum):
     ANCHOR_ON_DATA_DISK = "anchor-beside"
     STOPPED = "stopped"
     SERVICE_STOPPED = "service-stopped"
+    PROGRAMS_HELD = "programs-held"
     SERVICE_SETTINGS = "service-settings"
     SERVICE_OUTDATED = "service-restart-needed"
     COORDINATOR_UNREACHABLE = "coordinator-away"

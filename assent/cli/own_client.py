@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from assent._client.held_programs import RESUME_ADVICE
 from assent._device.datadir import kdf_cost
 from assent._device.own_client import enable_client
 from assent.cli.call import Call, common, passphrase_options
@@ -48,4 +49,5 @@ def enable(call: Call, *, yes: bool, kdf_memory: int | None) -> None:
     datadir = call.locate()
     name = enable_client(datadir, confirm, lambda: call.open_seed(datadir), kdf_cost(kdf_memory))
     call.output.talk("to start its wallet service, run `assent stop` and `assent run --background`")
+    call.output.talk(RESUME_ADVICE)
     call.output.give({"client": name}, f"this computer pays as {name}")

@@ -1,56 +1,163 @@
-"""`assent service resume`: let programs use a recovered client, or a successor."""
+"""`assent service resume`: end the hold of a client that may have missed payments."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
+
 import click
 
-from assent._client.addresses.resuming import resume_programs
+from assent._client.held_programs import Hold
+from assent._client.hold.deciding import Decisions
+from assent._client.hold.resuming import Resumed, list_hold, resume_programs
+from assent._client.hold.review import HeldPayment, HoldReview
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
+from policy.profile.wording import sats, shown
 
 __all__ = ["resume"]
 
 _WARNING = (
-    "This client knows none of the keys that programs used before it was recovered or replaced.\n"
+    "This client knows none of the keys that programs used in the time that it has missed.\n"
     "A program that repeats a payment's key pays AGAIN, and one that repeats an address's key gets another address.\n"
     "Before you go on, settle each program's unfinished payments against `assent history`."
 )
+
+_WITH_TXID = re.compile(r"(.+)=([0-9a-fA-F]{8,64})")
 
 
 @click.command()
 @common
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
+@click.option("--list", "only_list", is_flag=True, help="Only list the missed spends and the held payments.")
 @click.option(
     "--next-index",
     type=click.IntRange(0, 2**31 - 1),
-    required=True,
     metavar="N",
-    help="One more than the highest address index that a program was given, or 0 if none was.",
+    help="One more than the highest address index that a program was given, or 0 if none was. Needed without --list.",
 )
-@click.option("--forget-keys", is_flag=True, help="Confirm without a prompt that earlier keys are forgotten.")
-def resume(call: Call, *, wallet: str, next_index: int, forget_keys: bool) -> None:
-    """Let programs use a wallet again, after this client was recovered or has replaced another.
+@click.option("--forget-keys", is_flag=True, help="Confirm that missed keys are forgotten, and ask nothing.")
+@click.option(
+    "--paid",
+    multiple=True,
+    metavar="ID[=TXID]",
+    help="A listed spend paid this held payment (id or key). Repeatable.",
+)
+@click.option(
+    "--unpaid", multiple=True, metavar="ID", help="Nothing paid this held payment, so it goes on. Repeatable."
+)
+@click.option(
+    "--accept-matches",
+    is_flag=True,
+    help="Count as paid each held payment that just one confirmed spend of this client matches.",
+)
+@click.option(
+    "--pay-unmatched",
+    is_flag=True,
+    help="Go on with each held payment that no listed spend matches, except invoices.",
+)
+def resume(
+    call: Call,
+    *,
+    wallet: str,
+    only_list: bool,
+    next_index: int | None,
+    forget_keys: bool,
+    paid: tuple[str, ...],
+    unpaid: tuple[str, ...],
+    accept_matches: bool,
+    pay_unmatched: bool,
+) -> None:
+    """Let programs use a wallet again, after this client was recovered, restored from a copy or newly enabled.
 
     Until then, the HTTP API and the Python API give no address and take no payment. Your programs' own records have
-    the index of each address; if you are unsure, choose a higher number.
+    the index of each address; if you are unsure, choose a higher number. A held payment stays pending until you say
+    whether it was paid, now or in a later run.
 
     \b
     Examples:
+      assent service resume --list
       assent service resume --next-index 1520
+      assent service resume --next-index 1520 --forget-keys --accept-matches
     """
+    if only_list:
+        review = list_hold(call.output.report, client_datadir(call), wallet)
+        call.output.give(review, "\n".join(_lines(review)) or f"wallet {review.wallet} is not held")
+    elif next_index is None:
+        raise click.UsageError("Missing option '--next-index'.")
+    else:
+        given = Decisions(tuple(map(_with_txid, paid)), unpaid, accept_matches, pay_unmatched)
+        _print(call, _resume(call, wallet, next_index, given, asks=not forget_keys))
+
+
+def _resume(call: Call, wallet: str, next_index: int, given: Decisions, *, asks: bool) -> Resumed:
+    def decide(review: HoldReview) -> Decisions:
+        for line in _lines(review):
+            call.output.talk(line)
+        return _ask(review) if asks and given == Decisions() else given
 
     def confirm() -> bool:
         call.output.talk(_WARNING, Level.WARNING)
-        return forget_keys or confirmed_by_user("Will no program repeat an earlier key? Type yes")
+        return not asks or confirmed_by_user("Will no program repeat an earlier key? Type yes")
 
-    resumed = resume_programs(call.output.report, client_datadir(call), wallet, next_index, confirm)
+    return resume_programs(call.output.report, client_datadir(call), wallet, next_index, confirm, decide)
+
+
+def _with_txid(text: str) -> tuple[str, str]:
+    match = _WITH_TXID.fullmatch(text)
+    return (text, "") if match is None else (match[1], match[2])
+
+
+def _ask(review: HoldReview) -> Decisions:
+    paid = list[tuple[str, str]]()
+    unpaid = list[str]()
+    for payment in review.payments:
+        name = _name(payment)
+        txid = next((t for t in payment.paid_by if confirmed_by_user(f"Did {t} pay {name}? Type yes")), None)
+        if txid is not None:
+            paid.append((payment.id, txid))
+        elif not payment.may_be_paid and confirmed_by_user(
+            f"Is {name} unpaid, and should it go on? Type yes"
+        ):
+            unpaid.append(payment.id)
+    return Decisions(tuple(paid), tuple(unpaid))
+
+
+def _name(payment: HeldPayment) -> str:
+    key = f", key {shown(payment.key, 128)}" if payment.key else ""
+    return f"payment {payment.id[:12]} ({payment.summary}{key})"
+
+
+def _lines(review: HoldReview) -> Iterator[str]:
+    if review.reason is not None:
+        yield Hold(review.wallet, review.reason).describe()
+    for spend in review.spends:
+        state = "confirmed" if spend.confirmed else "in no block, but may still be mined"
+        yield f"spend {spend.txid}: {state}{'' if spend.is_own else ', perhaps by another client'}"
+        yield from (f"  {sats(output.sats)} to {output.address}" for output in spend.outputs)
+    for payment in review.payments:
+        yield f"held {_name(payment)}"
+        if payment.paid_by:
+            yield f"  matches {', '.join(payment.paid_by)}"
+        elif payment.may_be_paid:
+            yield "  may be paid; wait for a block, or ask the payee before you give --unpaid"
+        else:
+            yield "  matches no listed spend"
+
+
+def _print(call: Call, resumed: Resumed) -> None:
     if resumed.still_held:
         call.output.talk(
             f"programs still wait for the same command with --wallet {', '.join(resumed.still_held)}"
         )
-    text = (
+    lines = [
         f"programs may use wallet {resumed.wallet}; new addresses have index {resumed.next_index} or higher"
-    )
-    call.output.give(resumed, text)
+    ]
+    if resumed.paid or resumed.unpaid or resumed.undecided:
+        lines.append(
+            f"held payments: {len(resumed.paid):,} paid, {len(resumed.unpaid):,} unpaid, "
+            f"{len(resumed.undecided):,} still pending until you decide with this command"
+        )
+    call.output.give(resumed, "\n".join(lines))

@@ -116,7 +116,13 @@ def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, objec
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
     is_running, is_viewer = is_service_running(datadir), read_config(datadir).role == "viewer"
     service = [] if is_running is None else [f"  {ServiceState(is_running, is_viewer).describe()}"]
-    _print(output, datadir, {**facts, "service_running": is_running}, [*rows, *service])
+    held = []
+    if is_running is not None:
+        from assent._client.hold.notices import held_wallets
+
+        held = held_wallets(datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client"))
+    service += (f"  {wallet.describe()}; {wallet.advice}" for wallet in held)
+    _print(output, datadir, {**facts, "service_running": is_running, "held": held}, [*rows, *service])
 
 
 def _print(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from msgspec import structs
 
 from assent._client.fees import Fee
-from assent._client.held_programs import check_not_held
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.payees import Payee as ParsedPayee
@@ -77,8 +76,6 @@ class DeviceInstructions:
 
     def draft_payment(self, wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Drafted:
         """Plan a payment for `device`, by the repeat rules of `assent pay`. Nothing is stored."""
-        if wish.key is not None:
-            check_not_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id)
         with _naming(wallet, device, b""):
             planner = _planner_for(wallet, device, wish)
             match = planner.repeat().match

@@ -22,7 +22,7 @@ from assent._client.channels.payments.choosing import Via, channel_wallets, payi
 from assent._client.channels.payments.intake import CHANNEL_INTAKE, invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.receivable import theft_warning
-from assent._client.held_programs import is_held
+from assent._client.held_programs import hold_of
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -155,7 +155,7 @@ class DeviceLightning:
         with self._opened(name) as (client, wallet):
             self._check_any(*channel_wallets(wallet, is_named=False, is_needed=True))
             order = fetched_order(PaymentCommand(wallet, lambda: client), wish)
-            held = is_held(client.book, wallet.ledger.wallet_id)
+            held = hold_of(wallet.ledger.client_wallets(), wallet.ledger.wallet_id) is not None
         if isinstance(order, payloads.EqualPayment):
             return order
         text = invoice_of(order).text

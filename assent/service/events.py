@@ -11,6 +11,19 @@ from cluster.errors import ClusterError
 __all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
 
 
+class HoldChecked(Event, frozen=True):
+    """A wallet's programs or payments wait for the owner if `is_held`, and its queue if `lacks_coordinator`."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    wallet_id: bytes
+    is_held: bool
+    lacks_coordinator: bool
+
+    def describe(self) -> str:
+        """Return whether the wallet is held."""
+        return "the wallet is held" if self.is_held else "the wallet is not held"
+
+
 class ChainChecked(Event, frozen=True):
     """A wallet's sync has ended. `tip_time` is the Unix time of the newest block, or None if the backend failed."""
 

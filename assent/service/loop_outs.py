@@ -16,7 +16,6 @@ from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, lis
 from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
 from assent._client.channels.overview import channel_wallet_ids, fetch_channel_wallet
 from assent._client.channels.results import Channel, ChannelPhase
-from assent._client.held_programs import check_not_held
 from assent._client.loop_out_config import LoopOutConfig
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
@@ -67,7 +66,6 @@ def start_if_due(datadir: DataDir, keys: ConnectionKeys, config: LoopOutConfig) 
                 "set `wallet` under `loop_out` in service.yaml to a channel wallet", code="no-channel-wallet"
             )
         with open_wallet(ignore, datadir, KnownWallet.of(client.book.wallets[names[0]]), party) as wallet:
-            check_not_held(client.book, wallet.ledger.wallet_id)  # it may have forgotten an open one
             wallet.ledger.catch_up()
             # The host is asked last, so that its balances include every loop out that has ended.
             if not may_follow(list_loop_outs(wallet.ledger), wallet.ledger.now_ms()):

@@ -33,7 +33,8 @@ class QueueWorker:
 
     def step(self, state: PaymentState) -> bool:
         """Form the batches that are due, and draft some payments. Return True if anything may have been recorded."""
-        if not state.graph.is_current or not self._wallet.ledger.index.queue.has_waiting():
+        ledger = self._wallet.ledger
+        if not (state.graph.is_current and ledger.has_asked and ledger.index.queue.has_waiting()):
             return False
         has_batched = self._form_batches()
         return self._draft(state) or has_batched

@@ -10,7 +10,13 @@ from msgspec.structs import replace
 from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
 from assent._device.problems import ProblemCode
 from assent.events import Event, Progress
-from assent.service.events import ChainChecked, ChannelsChecked, ChannelsFollowed, LoopOutsChecked
+from assent.service.events import (
+    ChainChecked,
+    ChannelsChecked,
+    ChannelsFollowed,
+    HoldChecked,
+    LoopOutsChecked,
+)
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
@@ -33,6 +39,7 @@ class StatusBoard:
         self._progress = progress
         self._wallets: dict[bytes, FollowedWallet] = {}
         self._channels: dict[str, tuple[float, ChannelHealth | None]] = {}
+        self._holds: dict[bytes, HoldChecked] = {}
         self._loops: dict[str, tuple[ChannelFinding, ...]] = {}
 
     def report(self, event: Event) -> None:
@@ -45,6 +52,9 @@ class StatusBoard:
             return
         if isinstance(event, LoopOutsChecked):
             self._loops[event.wallet] = event.findings
+            return
+        if isinstance(event, HoldChecked):
+            self._holds[event.wallet_id] = event
             return
         if not isinstance(event, ChainChecked):
             self._progress(event)
@@ -59,11 +69,16 @@ class StatusBoard:
     def forget(self, wallet_id: bytes) -> None:
         """Drop the news of a wallet that needs no more work."""
         self._wallets.pop(wallet_id, None)
+        self._holds.pop(wallet_id, None)
 
     def status(self, followed: Iterable[bytes], *, has_coordinator: bool | None) -> ServiceStatus:
         """Return the reply to `status`, given the ids of the wallets that have a thread."""
         wallets = {wallet_id.hex(): self._of(wallet_id) for wallet_id in followed}
-        return ServiceStatus(wallets, has_coordinator, self.channels())
+        holds = list(self._holds.values())
+        if any(hold.lacks_coordinator for hold in holds):
+            has_coordinator = False
+        is_held = any(hold.is_held for hold in holds)
+        return ServiceStatus(wallets, has_coordinator, self.channels(), is_held=is_held)
 
     def channels(self) -> tuple[ChannelHealth, ...]:
         """Return the latest figures of each channel wallet, or a warning in place of old ones."""

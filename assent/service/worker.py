@@ -29,6 +29,7 @@ from assent._client.session import ClientSession
 from assent._client.stamps import log_stamp
 from assent._client.state import SyncedWallet, backend_unreachable
 from assent.service.events import ChainChecked, LoopOutsChecked, ServiceTrouble, StatusChanged
+from assent.service.holding import HoldWatch
 from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
@@ -94,6 +95,7 @@ class WalletWorker:
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
         self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit)
         self._suspended = SuspendedDevices(client, wallet)
+        self._hold = HoldWatch(client, wallet)
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
@@ -116,6 +118,8 @@ class WalletWorker:
         index = self._wallet.ledger.index
         if any(_needs_following(self._state, payment) for payment in self._state.driven):
             return True
+        if self._hold.is_held:  # `assent health` reports only the wallets that are followed
+            return True
         if index.queue.has_unfinished() or has_unfinished_swaps(self._wallet.book, self._wallet.swaps):
             return True
         self._signer.with_news(self._state)
@@ -123,6 +127,8 @@ class WalletWorker:
 
     def step(self) -> bool:
         """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
+        if self._hold.ask(self._state):  # before the first sync, which may stop payments
+            self._load()
         if self._reconnect.is_due and time.monotonic() >= self._sync_at:
             self._sync()
         elif not self._stamp:
@@ -177,6 +183,7 @@ class WalletWorker:
                 state = self._state = refresh(ledger, *self._due_ids)
             self._stamp, self._version = log_stamp(self._datadir), version
             self._attempts = ledger.stops_and_attempts
+            self._hold.report()
         self._step_at = 0.0
         if state.to_close():
             self._driver.close_requests()
@@ -306,7 +313,8 @@ class WalletWorker:
         for payment, unsigned in self._signer.with_news(state):
             yield _Step(_Action.REQUEST, payment, unsigned)
         for payment in state.holders() if self._wallet.backend_and_tip else ():
-            if (displaced := state.to_redraft(payment)) is not None:
+            displaced = state.to_redraft(payment)
+            if displaced is not None and (self._wallet.ledger.has_asked or not displaced.pays):
                 yield _Step(_Action.REDRAFT, payment, displaced)
             if (signed := state.to_broadcast(payment)) is not None and self._must_send(signed):
                 yield _Step(_Action.BROADCAST, payment, signed)

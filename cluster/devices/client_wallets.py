@@ -26,7 +26,7 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.records.moves import MoveRecord
-from cluster.protocol.records.own import ProgramsHeld, ProgramsResumed
+from cluster.protocol.records.own import BehindSign, ClientBehind, ProgramsHeld, ProgramsResumed
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import meant
@@ -103,9 +103,13 @@ class ClientWallets:
     hosts: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
     """By wallet id, the time and the identity of the newest change of a channel wallet's host."""
     has_forgotten: bool = False
-    """True for a client that was recovered or replaces another."""
-    resumed: set[bytes] = field(default_factory=set)
-    """The ids of the wallets that programs may use all the same."""
+    """True for a client that was recovered, newly enabled or replaces another, which happened at `forgotten_ms`."""
+    forgotten_ms: int = 0
+    behind: BehindSign | None = None
+    """What last showed that the client is an old copy. `behind_in` has the ids of the wallets that it had then."""
+    behind_in: frozenset[bytes] = frozenset()
+    resumed: dict[bytes, int] = field(default_factory=dict)
+    """By wallet id, when the owner has since let programs use the wallet all the same."""
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
@@ -224,8 +228,13 @@ class ClientWallets:
                 self._used(wallet_id, entry.next_receive, entry.next_change)
             case ProgramsHeld():
                 self.has_forgotten = True
+                self.forgotten_ms = entry.at_ms
+            case ClientBehind(sign=sign):
+                self.behind = sign
+                self.behind_in = frozenset(self.by_id)
+                self.resumed.clear()
             case ProgramsResumed():
-                self.resumed.add(wallet_id)
+                self.resumed[wallet_id] = entry.at_ms
 
     def _put_last(self, finished: Proposed) -> None:
         """Move a newly created wallet to the end of `proposed`. If two wallets share a name, the earlier keeps it."""

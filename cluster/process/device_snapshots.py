@@ -16,7 +16,7 @@ from cluster.protocol.records.journal import (
     RequestRecord,
 )
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
 from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
@@ -54,6 +54,8 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | AddressRecord
         | AddressKeyRecord
         | LabelRecord
+        | MissedSpend
+        | PaymentReleased
         | PaymentRecord
         | PaymentLinkRecord
         | QueuedRecord

@@ -13,7 +13,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.served import FRIEND
 
 from assent import Wallet
-from assent._client.held_programs import is_held
+from assent._client.held_programs import hold_of
 from assent.cli.commands import run
 from cluster.devices.client_wallets import NO_REQUEST, ClientWallets, Proposed
 from cluster.errors import Refused
@@ -59,7 +59,8 @@ def test_tokens_wait_for_the_owner_and_then_get_no_earlier_address(api: PaperApi
     assert api.pocket("service", "resume", "--next-index", "0")["next_index"] == 4
 
 
-def test_python_waits_too_but_the_owners_terminal_does_not(pocket):
+def test_python_waits_too_but_the_owners_terminal_does_not(pocket, monkeypatch):
+    monkeypatch.setattr("assent._client.paying.has_service", lambda _: True)
     with Wallet.open("client", passphrase="correct horse") as wallet:
         for call in (
             wallet.new_address,
@@ -88,11 +89,11 @@ def test_a_refusal_or_an_index_beyond_the_gap_changes_nothing(api: PaperApi, cli
 def test_a_move_to_a_new_wallet_does_not_let_earlier_keys_in():
     wallets = ClientWallets(has_forgotten=True)
     for wallet_id, request in ((b"old", NO_REQUEST), (b"other", NO_REQUEST), (b"new", None)):
-        charter = type("Charter", (), {"wallet_id": wallet_id})
+        charter = type("Charter", (), {"wallet_id": wallet_id, "name": ""})
         wallets.proposed[wallet_id] = Proposed(charter, b"", request, 0)
-    assert is_held(wallets, b"new")
-    wallets.resumed.add(b"old")
-    assert [is_held(wallets, wallet_id) for wallet_id in wallets.proposed] == [False, True, False]
+    assert hold_of(wallets, b"new")
+    wallets.resumed[b"old"] = 1
+    assert [bool(hold_of(wallets, wallet_id)) for wallet_id in wallets.proposed] == [False, True, False]
 
 
 def test_a_script_that_gives_the_commands_a_key_waits_too(pocket):

@@ -145,6 +145,7 @@ class Pocket:
         """Do not wait for the answers that come before a payment is stored, since no coordinator listens."""
         patch.setattr("assent._client.payee_names._LOOK_S", 0)
         patch.setattr("assent._client.signing.forbidden._refusals", lambda *_: {})
+        patch.setattr("assent._client.payments.command.ask_for_missed", lambda *_: True)
 
     def _ask(
         self,

@@ -124,12 +124,13 @@ def address_for_key(
     *,
     for_program: bool = True,
     token: TokenRecord | None = None,
+    for_move: bool = False,
 ) -> tuple[NewAddress, bool]:
     """Return the receiving address that has this key, and True if this call handed it out. This uses no network.
 
     `wallet` must have been opened with `party`. The address gets `label` unless it has one. With `for_program`, the
     last tenth of the gap limit is not used, so that a stolen token cannot leave this client without addresses.
-    The address counts against the limit of `token`.
+    The address counts against the limit of `token`. A held client hands out only the address `for_move`.
 
     Raises:
         Refused: programs must wait for the owner, or the token has too many unpaid addresses.
@@ -142,6 +143,8 @@ def address_for_key(
     _check_not_removed(party)
     with wallet.ledger.locked():
         known = _known_address(party, wallet, key)
+        if known is None and not for_move:
+            check_not_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id)
         new = known or _hand_out_for_key(party, wallet, key, token, for_program=for_program)
         if label and not wallet.labels.get("addr", new.address):
             wallet.labels.put("addr", new.address, label)
@@ -157,6 +160,7 @@ def keyed_address(
     *,
     sync: bool = True,
     for_program: bool = False,
+    for_move: bool = False,
 ) -> tuple[NewAddress, bool]:
     """Act as `address_for_key` for the client's wallet `name`. With `sync`, sync it if the key is new."""
     _check_key_and_label(key, label)
@@ -168,7 +172,7 @@ def keyed_address(
                 wallet.trouble = "the wallet was not synced"
             elif index_of_key(wallet.book, key) is None and not _may_skip_sync(party, entry, wallet.book):
                 wallet.sync()
-            return address_for_key(party, wallet, key, label, for_program=for_program)
+            return address_for_key(party, wallet, key, label, for_program=for_program, for_move=for_move)
 
 
 def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
@@ -269,7 +273,6 @@ def _hand_out_for_key(
     wallets, book = wallets_of_client(party), wallet.book
     entry = wallets.of_wallet(wallet.ledger.wallet_id)
     check_may_hand_out(party, entry)
-    check_not_held(wallets, wallet.ledger.wallet_id)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and _is_imported(entry):
         raise ChainError(

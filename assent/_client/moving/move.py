@@ -122,7 +122,8 @@ def _destination(client: ClientSession, old: Charter, new: Charter) -> NewAddres
     client.party.leave()
     label = f"moved from wallet {old.name}"
     try:
-        return keyed_address(client.progress, client.party.datadir, name, move_key(old.wallet_id), label)[0]
+        key = move_key(old.wallet_id)
+        return keyed_address(client.progress, client.party.datadir, name, key, label, for_move=True)[0]
     except StateError as error:
         if error.code != "no-address-lane":
             raise

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from msgspec import msgpack
 
 from assent._client.payment_state.by_channel import ByChannel
+from assent._client.payment_state.doubts import NOT_DOUBTED
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
@@ -29,7 +30,7 @@ SELECT c.payment, c.request_id, c.token, c.progress, p.stop IS NOT NULL, c.resul
 FROM channel_payment c CROSS JOIN payment_record p USING (number) WHERE c.stage > 0 AND c.stage = 1
 """
 
-_WAITING = "FROM channel_payment WHERE stage > 0 AND stage = 2"
+_WAITING = f"FROM channel_payment WHERE stage > 0 AND stage = 2 AND {NOT_DOUBTED}"
 
 
 class Requested(NamedTuple):
@@ -87,7 +88,8 @@ class ChannelIndex:
 
     def overdue(self, now_ms: int) -> list[bytes]:
         """Return the ids of the payments without a request whose deadline has passed."""
-        return self._ids("SELECT payment FROM channel_payment WHERE stage = 2 AND deadline_ms <= ?", now_ms)
+        query = f"SELECT payment FROM channel_payment WHERE stage = 2 AND deadline_ms <= ? AND {NOT_DOUBTED}"  # noqa: S608
+        return self._ids(query, now_ms)
 
     def unreported(self, most: int) -> list[bytes]:
         """Return the ids of up to `most` payments that may have changed since their last event."""

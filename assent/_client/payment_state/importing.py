@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.missed import MissedSpends
 from assent._client.payment_state.model import Payment
 from chain.source import ChainTx
 from cluster.protocol.records.log import Body
@@ -44,10 +43,14 @@ def import_spends(ledger: Ledger) -> None:
     spends = ledger.book.rows(_CONFIRMED_SPENDS)
     for start in range(0, len(spends), _BATCH):
         records: list[Body] = []
+        missed = MissedSpends(ledger)
         for txid, at_s, fee_sats in spends[start : start + _BATCH]:
             if fee_sats is not None and ledger.index.owner(txid) is None:
-                with suppress(ValueError):  # a pruned backend gave no raw transaction
-                    records += _records(ledger, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats)
+                try:
+                    imported = _records(ledger, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats)
+                except ValueError:  # a pruned backend gave no raw transaction
+                    continue
+                records += (*missed.in_block(*imported), *imported)
         if records:
             ledger.append(records)
         with ledger.book.writing() as db:
@@ -68,7 +71,7 @@ def _invoice_funded(ledger: Ledger, outputs: tuple[PaymentOutput, ...]) -> bytes
     return next((invoice.payment_hash for invoice in invoices if outputs[0].sats >= invoice.amount_sats), b"")
 
 
-def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> list[Body]:
+def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> tuple[PaymentRecord, AttemptRecord]:
     change = ledger.book.own_change(tx.txid)
     outputs = tuple(PaymentOutput(*output) for vout, output in enumerate(tx.pays) if vout not in change)
     at_ms, rate_kvb = at_s * 1000, max(0, fee_sats) * 1000 // tx.vsize
@@ -108,7 +111,7 @@ def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> list[Body
         transaction=tx.raw,
         instruction=None,
     )
-    return [payment, attempt]
+    return payment, attempt
 
 
 def forget_other_chains(ledger: Ledger) -> None:

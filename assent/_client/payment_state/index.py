@@ -36,7 +36,8 @@ _CACHED, _CACHED_BYTES = 1_024, 4_096
 """A command loads every open payment several times, so this many records of up to this size stay decoded."""
 
 _PAYMENT = f"""
-SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
+SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, p.id IN (SELECT payment FROM payment_doubt),
+    q.body, q.stage, q.batch, t.is_revoked, q.obstacle
 FROM payment_record p LEFT JOIN payment_queue q ON q.payment = p.id LEFT JOIN payment_token t ON t.id = q.token
 WHERE p.id = ?
 """  # noqa: S608
@@ -82,7 +83,9 @@ class PaymentIndex:
 
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
-        for body, number, stop, settled, next_intent, *queued in self._book.rows(_PAYMENT, payment_id):
+        for body, number, stop, settled, next_intent, is_doubted, *queued in self._book.rows(
+            _PAYMENT, payment_id
+        ):
             record = _cached_payment(body) if len(body) <= _CACHED_BYTES else decode(body, PaymentRecord)
             return Payment(
                 record,
@@ -93,6 +96,7 @@ class PaymentIndex:
                 queued=_queued(*queued) if queued[0] else None,
                 channel=self.channels.load(payment_id) if record.kind is PaymentKind.INVOICE else None,
                 next_intent=next_intent and decode(next_intent, SignedMessage),
+                is_doubted=bool(is_doubted),
             )
         return None
 

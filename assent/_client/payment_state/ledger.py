@@ -8,6 +8,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from typing import NamedTuple
 
+from assent._client.payment_state.doubts import doubt_open_payments
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
@@ -59,6 +60,8 @@ class Ledger:
     `party` is the client's data directory, or None on a node, which only watches the wallet and has no payments.
     `tip` is the height that the chain backend last reported, or None while it cannot be reached.
     `last_reported` holds the payments of the state that `record_events` saw last.
+    `has_asked` and `has_read_chain` are True once this process has looked for missed spends at a coordinator, and
+    in all blocks.
     """
 
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
@@ -68,6 +71,8 @@ class Ledger:
         self.refused = RefusedCoins(book)
         self.tip: int | None = None
         self.extent = Extent.ALL
+        self.has_asked = False
+        self.has_read_chain = False
         self.last_reported: object = None
         self._progress, self._depth, self._turns = progress, 0, LockTurns()
         self._states: dict[frozenset[bytes], PaymentState] = {}
@@ -206,6 +211,8 @@ class Ledger:
                     index_record(db, height, record, is_restored=not first)
                 elif record.kind == "payment":
                     index_other_payment(db, record)
+                elif record.kind == "client-behind":
+                    doubt_open_payments(db)
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))

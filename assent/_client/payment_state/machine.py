@@ -25,7 +25,7 @@ from assent._client.payment_state.model import (
     Status,
 )
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from taproot import OutPoint
 
 __all__ = ["PaymentState"]
@@ -61,7 +61,20 @@ class PaymentState:
             self._statuses[payment] = self._status(payment)
         return self._statuses[payment]
 
+    def is_in_doubt(self, payment: Payment) -> bool:
+        """Return True for a held payment: a later copy of this client may have paid it, and only its owner can tell."""
+        if not self.carrier(payment).is_doubted:
+            return False
+        if payment.channel is not None:
+            return payment.channel.request is None  # the members prove the result of a request
+        is_mined = any(self.graph.confirmations(attempt.txid) for attempt in payment.attempts)
+        return not (
+            is_mined or payment.settled or any(map(self.has_paid, self.line(payment, same_bill=True)))
+        )
+
     def _status(self, payment: Payment) -> Status:
+        if payment.stop is not None and self.is_in_doubt(payment):
+            return Status.CANCELLING
         if payment.channel is not None:
             return channel_status(payment.channel, payment.stop)
         if self.confirmations(payment):
@@ -123,6 +136,8 @@ class PaymentState:
         return undecided
 
     def _has_result(self, payment: Payment) -> bool:
+        if self.is_in_doubt(payment):
+            return False
         if payment.channel is not None:
             return is_channel_final(payment.channel, payment.stop)
         if confirmations := self.confirmations(payment):
@@ -291,7 +306,8 @@ class PaymentState:
 
     def to_draft(self, payment: Payment) -> bool:
         """Return True if a queued payment needs its first transaction, or a place in a batch."""
-        return self.graph.is_current and payment.is_waiting and self.due_stop(payment) is None
+        is_due = self.graph.is_current and payment.is_waiting and not self.is_in_doubt(payment)
+        return is_due and self.due_stop(payment) is None
 
     def to_redraft(self, payment: Payment) -> Attempt | None:
         """Return the attempt that our own transaction displaced and that can be drafted again now, or None."""
@@ -305,6 +321,8 @@ class PaymentState:
     def _displaced(self, payment: Payment) -> Attempt | None:
         if not self.graph.is_current or self.status(payment) not in HOLDING or self.wanted(payment):
             return None
+        if self.is_in_doubt(payment) and not (payment.stop and self.exposed(payment)):
+            return None
         if payment.stop is not None and payment.attempts[-1].stop is not None:
             return None  # the latest cancellation failed, so the owner decides what happens next
         displaced = next(reversed(self.intended(payment)), None)
@@ -316,6 +334,8 @@ class PaymentState:
         if self.status(payment) not in HOLDING or self.due_stop(payment) is not None or payment.is_held:
             return None
         newest = next(reversed(self.wanted(payment)), None)
+        if newest is not None and newest.record.role is Role.PAY and self.is_in_doubt(payment):
+            return None
         return newest if newest is not None and not newest.raw and self.now_ms < newest.deadline_ms else None
 
     def to_broadcast(self, payment: Payment) -> Attempt | None:
@@ -325,6 +345,8 @@ class PaymentState:
         signed = self.best(payment)
         if signed is None or self.is_outranked(payment):
             return None
+        if self.is_in_doubt(payment) and signed.pays and not self.exposed(payment):
+            return None  # a later copy may have withdrawn it
         is_early = payment.record.kind is PaymentKind.REFUND and self.graph.height < signed.locktime
         return None if is_early else signed
 
@@ -373,6 +395,8 @@ class PaymentState:
         return {}  # unlike a field, this is not shared with a copy for a later time
 
     def _due_stop(self, payment: Payment) -> StopRecord | None:
+        if payment.stop is None and self.is_in_doubt(payment):
+            return None
         status = self.status(payment)
         if status in OPEN and (failure := self._failure(payment)) is not None:
             return StopRecord(self.now_ms, payment.id, b"", *failure)

@@ -228,6 +228,7 @@ class Payment:
 
     A member of a batch has the attempts of its batches. Those are payments too, and only they are driven.
     A payment through channels has `channel` instead of attempts. `next_intent` is for its next draft.
+    `is_doubted` means that it was open when the client was held; see `PaymentState.is_in_doubt`.
     """
 
     record: PaymentRecord
@@ -239,6 +240,7 @@ class Payment:
     queued: Queued | None = None
     channel: ByChannel | None = None
     next_intent: SignedMessage | None = None
+    is_doubted: bool = False
 
     @property
     def id(self) -> bytes:

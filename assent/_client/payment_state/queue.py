@@ -12,6 +12,7 @@ from sqlite3 import Connection
 from typing import NamedTuple
 
 from assent._client.payment_state.channel_tables import open_of_token
+from assent._client.payment_state.doubts import NOT_DOUBTED
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.tails import TOKEN_APP
@@ -70,6 +71,8 @@ UNSIGNED_REQUESTS = (
 )
 """A query for the unsigned attempts of queued payments that are still wanted, or were requested after a time."""
 
+_GOING_ON = f"FROM payment_queue WHERE {NOT_DOUBTED}"
+
 _MAX_UNSIGNED = 100
 """The limit for payments that were queued without a token."""
 
@@ -113,6 +116,9 @@ def index_queued(db: Connection, entry: QueuedRecord, body: bytes) -> None:
         (row[0], payment.id, *terms, *sizes, payment.at_ms, payment.deadline_ms, body),
     )
     db.execute("UPDATE payment_record SET is_closed = 1 WHERE id = ?", (payment.id,))
+    if entry.members:  # a batch that replaces a held one is held too
+        inherit = "INSERT OR IGNORE INTO payment_doubt SELECT ? FROM payment_doubt WHERE payment = ?"
+        db.execute(inherit, (payment.id, payment.replaces))
     db.executemany(
         "REPLACE INTO batch_member VALUES (?, ?, ?)",
         [(payment.id, place, member) for place, member in enumerate(entry.members)],
@@ -220,6 +226,10 @@ class PaymentQueue:
         """Return True if any payment waits for its first draft or for a batch."""
         return bool(self._book.rows("SELECT 1 FROM payment_queue WHERE stage > 1 LIMIT 1"))
 
+    def all_waiting(self) -> list[bytes]:
+        """Return the ids of the payments that wait for their first draft or for a batch, held or not."""
+        return self._ids("SELECT payment FROM payment_queue WHERE stage > 1")
+
     def has_unfinished(self) -> bool:
         """Return True if any queued payment waits, or has a result that is not final."""
         query = (
@@ -230,34 +240,32 @@ class PaymentQueue:
 
     def tokens_to_draft(self) -> list[bytes]:
         """Return the ids of the tokens that have a payment to draft."""
-        return self._ids("SELECT DISTINCT token FROM payment_queue WHERE stage > 0 AND stage = 2")
+        return self._ids(f"SELECT DISTINCT token {_GOING_ON} AND stage > 0 AND stage = 2")
 
     def to_draft(self, token: bytes) -> list[bytes]:
         """Return the ids of a token's payments that wait for their first draft, oldest first."""
-        query = (
-            "SELECT payment FROM payment_queue WHERE stage > 0 AND stage = 2 AND token = ? ORDER BY number"
-        )
+        query = f"SELECT payment {_GOING_ON} AND stage > 0 AND stage = 2 AND token = ? ORDER BY number"
         return self._ids(query, token)
 
     def batch_groups(self) -> list[BatchGroup]:
         """Return the groups of payments that wait for a batch."""
         query = (
-            "SELECT token, rate_kvb, within, sum(outputs), min(at_ms) FROM payment_queue"
-            " WHERE stage > 0 AND stage = 3 GROUP BY token, rate_kvb, within"
+            f"SELECT token, rate_kvb, within, sum(outputs), min(at_ms) {_GOING_ON}"
+            " AND stage > 0 AND stage = 3 GROUP BY token, rate_kvb, within"
         )
         return [BatchGroup(*row) for row in self._book.rows(query)]
 
     def to_batch(self, group: BatchGroup, most: int) -> list[bytes]:
         """Return the ids of the oldest `most` payments of a group."""
         query = (
-            "SELECT payment FROM payment_queue WHERE stage > 0 AND stage = 3 AND token = ? AND rate_kvb = ?"
+            f"SELECT payment {_GOING_ON} AND stage > 0 AND stage = 3 AND token = ? AND rate_kvb = ?"
             " AND within = ? ORDER BY number LIMIT ?"
         )
         return self._ids(query, group.token, group.rate_kvb, group.within, most)
 
     def overdue(self, now_ms: int) -> list[bytes]:
         """Return the ids of the waiting payments whose deadline has passed."""
-        return self._ids("SELECT payment FROM payment_queue WHERE stage > 1 AND deadline_ms <= ?", now_ms)
+        return self._ids(f"SELECT payment {_GOING_ON} AND stage > 1 AND deadline_ms <= ?", now_ms)
 
     def waiting(self, token: bytes | None = None) -> tuple[int, int | None]:
         """Return how many payments of a token, or of all, wait to be drafted, and when the oldest was queued."""
@@ -271,10 +279,10 @@ class PaymentQueue:
     def owed_sats(self) -> int:
         """Return the sum that queued payments will pay, and that has not left the balance yet."""
         mined = (  # with a signature that the coordinator withheld
-            "SELECT total(sats) FROM payment_queue q WHERE stage > 0 AND stage = 1 AND EXISTS"
-            " (SELECT 1 FROM payment_attempt a CROSS JOIN tx USING (txid) WHERE a.payment = q.payment)"
+            f"SELECT total(sats) {_GOING_ON} AND stage > 0 AND stage = 1 AND EXISTS"  # noqa: S608
+            " (SELECT 1 FROM payment_attempt a CROSS JOIN tx USING (txid) WHERE a.payment = payment_queue.payment)"
         )
-        return self._book.scalar(f"SELECT total(sats) - ({mined}) FROM payment_queue WHERE stage > 0")  # noqa: S608
+        return self._book.scalar(f"SELECT total(sats) - ({mined}) {_GOING_ON} AND stage > 0")
 
     def members(self, batch_id: bytes) -> list[bytes]:
         """Return the ids of a batch's members in the order of its outputs. Any other payment has none."""

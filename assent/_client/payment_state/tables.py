@@ -7,7 +7,7 @@ from sqlite3 import Connection
 
 from msgspec.structs import replace
 
-from assent._client.payment_state import channel_tables, queue
+from assent._client.payment_state import channel_tables, doubts, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
@@ -24,7 +24,7 @@ from cluster.protocol.records.journal import (
     UsedRecord,
 )
 from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -96,6 +96,7 @@ TABLES = (
     + LINK_TABLE
     + SOURCE_TABLE
     + INTENT_TABLE
+    + doubts.DOUBT_TABLES
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
 )
@@ -113,6 +114,8 @@ _REBUILT = (
         "payment_link",
         "payment_intent",
         "retry_elsewhere",
+        "payment_doubt",
+        "missed_spend",
     ),
 )
 
@@ -125,6 +128,7 @@ _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOr
 
 _PAYMENT_KINDS = frozenset(
     {"payment", "payment-attempt", "payment-intent", "payment-stop", "final", "token-revoked"}
+    | {"missed-spend", "payment-released"}
 )
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
@@ -205,6 +209,10 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
                 _index_stop(db, stop, encode(stop), is_restored=is_restored)
         case PaymentLinkRecord():
             index_link(db, entry)
+        case MissedSpend():
+            doubts.index_missed(db, entry, body)
+        case PaymentReleased():
+            doubts.index_released(db, entry)
         case LabelRecord():
             index_label(db, entry)
         case AddressKeyRecord():

@@ -11,7 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, InvoiceStage, Payment
 from assent._client.payment_state.reporting import record_events
 from chain.source import ChainTx
-from cluster.protocol.records.payments import PaymentKind, SettledRecord
+from cluster.protocol.records.payments import PaymentKind, SettledRecord, StopReason, StopRecord
 from taproot import Network, OutPoint
 
 __all__ = ["refresh"]
@@ -29,9 +29,12 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
             if ledger.book.wallet.network is Network.REGTEST and ledger.extent is Extent.ALL:
                 forget_other_chains(ledger)
             import_spends(ledger)
-        also += tuple(ledger.index.queue.overdue(ledger.now_ms()))
+            ledger.has_read_chain = True
+        # The expiry of a queued payment is final at once, and a later copy of this client may have paid it.
+        may_expire = ledger.has_asked and ledger.has_read_chain
+        also += tuple(ledger.index.queue.overdue(ledger.now_ms())) if may_expire else ()
         state = ledger.state(*also)
-        while stops := [stop for payment in state.driven if (stop := state.due_stop(payment))]:
+        while stops := _due_stops(state, may_expire_queue=may_expire):
             ledger.append(stops)
             state = ledger.state(*also)
         move_output_labels(ledger.labels, state)
@@ -44,6 +47,15 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
         if state.graph.is_current:
             _close_final(ledger, state)
         return state
+
+
+def _due_stops(state: PaymentState, *, may_expire_queue: bool) -> list[StopRecord]:
+    return [
+        stop
+        for payment in state.driven
+        if (stop := state.due_stop(payment))
+        and (may_expire_queue or not payment.is_waiting or stop.reason is not StopReason.EXPIRED)
+    ]
 
 
 def _update_unconfirmed(ledger: Ledger, state: PaymentState) -> None:

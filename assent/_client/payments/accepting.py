@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from assent._client.held_programs import check_not_held
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status, life_ms
 from assent._client.payment_state.reporting import Reporter
@@ -27,7 +26,6 @@ from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
 from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
-from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.tails import TOKEN_APP
@@ -210,7 +208,6 @@ class _Intake:
         order, token = submission.order, submission.token
         if token is not None:
             _check_not_revoked(self._wallet, token)
-            check_not_held(self._client_wallets, self._wallet.ledger.wallet_id)
             may_pay = Scope.PAY in token.scopes and token.wallet_id == self._wallet.ledger.wallet_id
             if TOKEN_APP.get(token) and not (may_pay and order.invoice):
                 raise Refused(
@@ -331,10 +328,6 @@ class _Intake:
                 f"{sats(needed_sats - left_sats)} more needed",
                 code="insufficient-funds",
             )
-
-    @cached_property
-    def _client_wallets(self) -> ClientWallets:
-        return self._wallet.ledger.client_wallets()
 
     @cached_property
     def _free_sats(self) -> int:

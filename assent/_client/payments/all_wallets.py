@@ -30,6 +30,7 @@ class AllWallets:
 
     def __init__(self, party: Party | None, book: ClientWallets, own: Ledger | None = None) -> None:
         self._party, self._entries, self._stack = party, book.wallets, ExitStack()
+        self.book = book
         here_id = own.wallet_id if own else book.default.charter.wallet_id if book.default else b""
         self.here = next((name for name, e in self._entries.items() if e.charter.wallet_id == here_id), "")
         self._ledgers = {} if own is None else {self.here: own}

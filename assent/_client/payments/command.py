@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
+from assent._client.hold.asking import ask_for_missed
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
@@ -38,7 +39,7 @@ from assent._client.payments.waiting import (
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind, Role
 
 __all__ = ["PROMPT_S", "PaymentCommand"]
 
@@ -217,6 +218,7 @@ class PaymentCommand:
                 self.wallet.sync()
                 plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
         # Asking the coordinator needs the client's key, so it comes after the confirmation.
+        self._ask_for_missed(plan)
         if plan.attempt is not None and self._look_at_others():
             plan = replace(plan, revision=-1)
         if plan.attempt is not None and find_frozen_coins(
@@ -234,6 +236,13 @@ class PaymentCommand:
         if self.confirm is None:
             report_plan(self.wallet, plan, with_approvers=False)
         return plan
+
+    def _ask_for_missed(self, plan: Plan) -> None:
+        """Ask whether a later copy of this client has paid, before a key or a queued payment is trusted."""
+        ledger = self.wallet.ledger
+        is_queued = plan.role is Role.PAY and plan.transaction is None
+        if not ledger.has_asked and (is_queued or (plan.order is not None and plan.order.relies_on_key)):
+            ask_for_missed(self.unlock(), self.wallet)
 
     def _look_at_others(self) -> bool:
         party = self.wallet.ledger.party

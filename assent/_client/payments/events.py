@@ -62,6 +62,17 @@ class AttemptSuperseded(Event, frozen=True):
         return f"this replaces the unsigned draft at {rate(self.rate_kvb)}, which will not be broadcast"
 
 
+class WithdrawnByRescue(Event, frozen=True):
+    """A rescue has withdrawn a payment that a later deposit would otherwise have paid."""
+
+    level: ClassVar[Level] = Level.WARNING
+    summary: str
+
+    def describe(self) -> str:
+        """Return a warning that names the payment."""
+        return f"the rescue withdraws the queued {self.summary}"
+
+
 class PaymentWithdrawn(Event, frozen=True):
     """An unsigned payment is withdrawn, because the new payment needs its coins."""
 

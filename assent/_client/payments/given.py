@@ -14,7 +14,15 @@ from assent._client.payment_state.model import Attempt, Payment, life_ms
 from assent._client.payments.drafting import AttemptTerms, record_of
 from assent._client.payments.events import AttemptSuperseded, PaymentOutranked, PaymentResumed
 from assent._client.payments.order import Order
-from assent._client.payments.plan import Plan, displaced_by, following, superseding, uninstructed, withdrawing
+from assent._client.payments.plan import (
+    Plan,
+    displaced_by,
+    following,
+    queue_stops,
+    superseding,
+    uninstructed,
+    withdrawing,
+)
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
@@ -88,7 +96,8 @@ class GivenPlanner:
             known = ledger.state(plan.payment.id).attempt(plan.transaction.txid)
             if plan.attempt is not None or known is None or not known.raw:
                 attempt = structs.replace(plan.transaction, transaction=raw, instruction=None)
-                ledger.append([*([plan.payment] if plan.is_new else []), *plan.stops, attempt])
+                stops = (*plan.stops, *queue_stops(self.wallet, plan))
+                ledger.append([*([plan.payment] if plan.is_new else []), *stops, attempt])
         return plan
 
     def _start(self, state: PaymentState, revision: int, earlier: Plan | None) -> Plan:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from assent._client.held_programs import check_not_held
 from assent._client.payment_state import refusals
 from assent._client.payment_state.loop_outs import loop_with_hash
 from assent._client.payment_state.machine import PaymentState
@@ -22,7 +23,7 @@ from assent._client.payments.errors import (
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat, check_hides_no_id, find_repeat, was_broadcast
 from assent._client.payments.results import Outcome, stored_info
-from assent._client.payments.wording import describe
+from assent._client.payments.wording import IN_DOUBT, describe
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
 from cluster.io.walletdb.states import SwapState
 from cluster.protocol.records.payments import Origin, PaymentKind
@@ -67,6 +68,7 @@ def check_unpaid(wallets: AllWallets, order: Order, replaced_id: bytes = b"") ->
     """
     if (earlier := bills.earlier_payment(wallets, order, _rivals(wallets, order, replaced_id))) is not None:
         raise _refusal(wallets, earlier, order)
+    _check_hold(wallets, order, replaced_id)
     if order.key is not None:
         check_hides_no_id(wallets, order.key)
     _check_retry_keeps_way(wallets, order)
@@ -93,6 +95,21 @@ def _check_retry_keeps_way(wallets: AllWallets, order: Order) -> None:
     retried = wallets[name].index.load(payment_id)
     if retried is not None and retried.channel is not None and refusals.was_refused(retried):
         raise refused_before(retried, "a retry through a channel needs a new key, and replaces no payment")
+
+
+def _check_hold(wallets: AllWallets, order: Order, replaced_id: bytes) -> None:
+    """Raise if the client may have missed the payment of this order's key, or of the bill that it retries."""
+    ledger = wallets[wallets.here]
+    if order.relies_on_key:
+        check_not_held(wallets.book, ledger.wallet_id)
+    if replaced_id and (order.replaces is not None or not (order.key or order.again)):
+        state = ledger.state_of(replaced_id)
+        if (retried := state.payments.get(replaced_id)) is not None and state.is_in_doubt(retried):
+            error = UsageError(
+                f"payment {retried.short_id} cannot be retried: {IN_DOUBT}", code="payment-still-open"
+            )
+            error.facts = {"payment": stored_info(ledger, state, retried), "outcome": Outcome.PENDING}
+            raise error
 
 
 def _rivals(wallets: AllWallets, order: Order, replaced_id: bytes) -> set[bytes]:

@@ -125,6 +125,14 @@ class Order:
             )
 
     @property
+    def relies_on_key(self) -> bool:
+        """True if the caller chose a key and may repeat it, as opposed to one that a move or a screen has made up."""
+        is_from_screen = self.invoice is not None and (
+            self.origin is Origin.DEVICE or self.front_end == "dashboard"
+        )
+        return self.key is not None and not (self.is_move or self.is_key_random or is_from_screen)
+
+    @property
     def is_plain(self) -> bool:
         """True if the order pays amounts to addresses, and leaves the coins and the signers to the wallet."""
         return self.kind is PaymentKind.PAY and not (self.coins or self.leaf or self.offline)

@@ -9,13 +9,13 @@ from msgspec import structs
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.model import Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.batches import batch_without
 from assent._client.payments.drafting import read_payment
-from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
+from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn, WithdrawnByRescue
 from assent._client.payments.intending import intent_for
 from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Intending, Order
@@ -47,6 +47,7 @@ __all__ = [
     "commit",
     "displaced_by",
     "following",
+    "queue_stops",
     "superseding",
     "uninstructed",
     "withdrawing",
@@ -157,7 +158,7 @@ def commit(
             records += plan.order.link_records(plan.payment)
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
             records += batch_without(ledger, authority, plan.payment.id)
-        records += plan.stops
+        records += (*plan.stops, *queue_stops(wallet, plan))
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))
             records += _intent_records(wallet, plan.intent, plan.attempt, authority)
@@ -170,6 +171,27 @@ def commit(
             ledger.append(records)
             refresh(ledger)
     return plan
+
+
+def queue_stops(wallet: SyncedWallet, plan: Plan) -> list[StopRecord]:
+    """Report the payments without coins that a rescue withdraws, and return their stops. Hold the client's lock.
+
+    They are no part of the plan, or a program that keeps queueing could make every plan of the rescue stale.
+    """
+    if plan.payment.kind is not PaymentKind.RESCUE or plan.role is Role.CANCEL:
+        return []
+    state = wallet.ledger.state(*wallet.ledger.index.queue.all_waiting())
+    queued = [
+        payment
+        for payment in state.holders()
+        if state.status(payment) is Status.QUEUED
+        and not (payment.has_given_inputs or payment.is_funding)
+        # Until the wallet is synced, a broadcast payment can seem to have lost its coins.
+        and (state.graph.is_current or not any(attempt.raw for attempt in payment.attempts))
+    ]
+    for payment in queued:
+        wallet.progress(WithdrawnByRescue(summarise(payment, wallet.book.wallet.network)))
+    return [StopRecord(state.now_ms, p.id, b"", StopReason.WITHDRAW, "a rescue withdrew it") for p in queued]
 
 
 def _intent_records(

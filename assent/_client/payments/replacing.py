@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, SWEEPING, Attempt, Payment, life_ms
+from assent._client.payment_state.model import SWEEPING, Attempt, Payment, life_ms
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.authority import conforms
 from assent._client.payments.drafting import AttemptTerms, read_payment, record_of, selector_for
@@ -19,6 +19,7 @@ from assent._client.payments.order import Intending
 from assent._client.payments.plan import Plan, ancestor_notices, superseding, uninstructed
 from assent._client.payments.repeats import find_named, was_broadcast
 from assent._client.payments.selection import Selector
+from assent._client.payments.standing import is_over
 from assent._client.payments.wording import explain_stop
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
@@ -165,11 +166,7 @@ class ReplacementPlanner:
                 f"payment {payment.short_id} is already confirmed", code="no-unconfirmed-payment"
             )
         can_be_mined = any(not state.graph.rivals(attempt.txid) for attempt in payment.paying)
-        if (
-            payment.stop is not None
-            and state.status(payment) not in HOLDING
-            and not (self.on_chain and can_be_mined)
-        ):
+        if payment.stop is not None and is_over(state, payment) and not (self.on_chain and can_be_mined):
             raise UsageError(
                 f"payment {payment.short_id} has already ended: {explain_stop(payment.stop)}; "
                 "`assent payments` lists the open ones",

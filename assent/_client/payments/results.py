@@ -18,6 +18,7 @@ from assent._client.payment_state.sources import source_name
 from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
+    IN_DOUBT,
     NEEDS_INTENT,
     PERHAPS_PAID,
     RULED_OUT,
@@ -205,7 +206,9 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
     request = None if unsigned is None else unsigned.request
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
-    if status is Status.CANCELLING:
+    if state.is_in_doubt(payment):
+        explanation = IN_DOUBT
+    elif status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
     elif status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
         says_no_more = reason is StopReason.CONFLICT and not (stop and stop.detail)
@@ -268,7 +271,9 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         kind=record.kind,
         status=state.status(payment),
         reason=None if stop is None else stop.reason,
-        explanation=_with_doubt(payment, explain_channel(channel, stop)),
+        explanation=IN_DOUBT
+        if state.is_in_doubt(payment)
+        else _with_doubt(payment, explain_channel(channel, stop)),
         perhaps_paid=is_perhaps_paid(payment),
         final=state.is_final(payment),
         confirmations=0,

@@ -9,16 +9,29 @@ from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payments.errors import already_paid, channel_failure, perhaps_paid, stop_error
-from assent._client.payments.wording import NEEDS_INTENT, explain_channel, explain_queued, explain_stop
+from assent._client.payments.wording import (
+    IN_DOUBT,
+    NEEDS_INTENT,
+    explain_channel,
+    explain_queued,
+    explain_stop,
+)
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.protocol.records.payments import Role, StopReason
 
-__all__ = ["check_not_failed", "consequence", "is_sent", "still_open"]
+__all__ = ["check_not_failed", "consequence", "is_over", "is_sent", "still_open"]
+
+
+def is_over(state: PaymentState, payment: Payment) -> bool:
+    """Return True if a payment has ended, or is a held one whose stop needs no transaction."""
+    if payment.stop is not None and state.is_in_doubt(payment):
+        return not state.wanted(payment) and not state.exposed(payment)
+    return state.status(payment) not in HOLDING
 
 
 def is_sent(state: PaymentState, payment: Payment, role: Role) -> bool:
     """Return True if a payment has ended or has evidence. A bump or a cancellation needs that for its own attempt."""
-    if state.status(payment) not in HOLDING:
+    if is_over(state, payment):
         return True
     best = state.best(payment)
     return best is not None and best.has_evidence and (role is Role.PAY or best is state.wanted(payment)[-1])
@@ -26,6 +39,8 @@ def is_sent(state: PaymentState, payment: Payment, role: Role) -> bool:
 
 def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: bytes) -> None:
     """Raise the error that ends the wait, if the payment or the instruction's own attempt, `txid`, has been stopped."""
+    if role is Role.PAY and state.is_in_doubt(payment) and (payment.stop or not state.exposed(payment)):
+        raise Waiting(f"payment {payment.short_id} is pending: {IN_DOUBT}", code="payment-pending")
     if payment.channel is not None:
         _check_channel(state, payment, role)
         return
@@ -68,6 +83,8 @@ def _check_channel(state: PaymentState, payment: Payment, role: Role) -> None:
 
 def consequence(state: PaymentState, payment: Payment) -> str:
     """Return what a stop means for the payees."""
+    if state.is_in_doubt(payment):
+        return IN_DOUBT
     if state.is_final(payment):
         return "nothing was paid"
     if any(state.graph.lacks_inputs(attempt.txid) for attempt in payment.paying):

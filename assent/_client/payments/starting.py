@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from msgspec import structs
 
 from assent._client.fees import choose_rate
-from assent._client.held_programs import is_held
+from assent._client.held_programs import hold_of
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, Payment, life_ms
 from assent._client.payments.all_wallets import all_wallets
@@ -78,7 +78,9 @@ class PaymentPlanner:
             raise already_paid(repeat.state, repeat.match, self._advice())
         state, match = repeat.state, repeat.match
         is_keyed = self.order.key == match.record.key  # the same key always means the same payment
-        is_unsigned = state.status(match) in OPEN and state.best(match) is None
+        is_unsigned = (
+            state.status(match) in OPEN and state.best(match) is None and not state.is_in_doubt(match)
+        )
         if is_unsigned and not is_keyed and self._outdates(match):
             return self._start(Repeat(state, replaces=match), revision, earlier)
         return self._continue(state, match, revision, earlier)
@@ -115,7 +117,7 @@ class PaymentPlanner:
         payment = repeat.new_record(order, payment_id, terms.rate_kvb, terms.deadline_ms)
         plan = Plan(Role.PAY, payment, revision, is_new=True, order=order)
         ledger, is_link = self.wallet.ledger, order.swapped is None and (order.source or order.links)
-        if is_link and is_held(ledger.client_wallets(), ledger.wallet_id):
+        if is_link and hold_of(ledger.client_wallets(), ledger.wallet_id):
             plan = replace(plan, notices=(LinkForgotten(),))
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
@@ -147,7 +149,7 @@ class PaymentPlanner:
         if payment.stop is not None and not is_sent:
             return plan
         plan = replace(plan, notices=(resumed,))
-        if state.status(payment) not in OPEN or payment.batch_id:
+        if state.status(payment) not in OPEN or payment.batch_id or state.is_in_doubt(payment):
             return plan
         if newest is None:
             if not self.order.intent or payment.members:

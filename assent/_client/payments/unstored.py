@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from assent._client.held_programs import hold_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import HOLDING
 from assent._client.payments import bills
@@ -51,8 +52,9 @@ def unstored_outcome(
         with all_wallets(ledger) as wallets:
             if key and any(wallets.with_key(key)):
                 return None, None
+            unpaid = None if hold_of(wallets.book, ledger.wallet_id) else Outcome.NOT_PAID
             if order is None:
-                return None, Outcome.NOT_PAID
+                return None, unpaid
             check_unpaid(wallets, replace(order, ignores_links=False))
             for invoice in order.invoices:
                 check_not_in_doubt(wallets, invoice)
@@ -62,7 +64,7 @@ def unstored_outcome(
     except ClusterError:
         return None, None
     is_by_payees = order.key is None and order.kind is PaymentKind.PAY
-    return None, None if is_by_payees and _may_lack_payments(ledger) else Outcome.NOT_PAID
+    return None, None if is_by_payees and _may_lack_payments(ledger) else unpaid
 
 
 def _may_lack_payments(ledger: Ledger) -> bool:

@@ -90,11 +90,7 @@ class Wait:
                 self._await_block() if is_driven else pause_watching(started_s)
                 continue
             self._report_broadcast(state, payment)
-            if (
-                not until_confirmed
-                or state.status(payment) not in HOLDING
-                or time.monotonic() >= self.deadline
-            ):
+            if not until_confirmed or standing.is_over(state, payment) or time.monotonic() >= self.deadline:
                 return self._result(state, payment, was_signed=was_signed)
             if not is_announced:
                 self.wallet.progress(ConfirmationAwaited())

@@ -16,6 +16,7 @@ from taproot import Network, script_to_address
 from taproot.spend import offer_of
 
 __all__ = [
+    "IN_DOUBT",
     "NEEDS_INTENT",
     "PERHAPS_PAID",
     "RULED_OUT",
@@ -56,6 +57,11 @@ _STAGES = {
     InvoiceStage.REFUNDED: "the provider did not claim the coins, and they are back in the wallet",
 }
 
+
+IN_DOUBT = (
+    "it is held, because this client has missed payments and may have paid it already; do not pay another way, "
+    "its owner decides with `assent service resume`"
+)
 
 NEEDS_INTENT = (
     "its coins were replaced, and a new transaction needs a new intent; repeat the payment with one"

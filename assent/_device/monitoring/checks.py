@@ -46,6 +46,7 @@ class ReasonCode(StrEnum):
     RESTART_NEEDED = "restart-needed"
     SETTINGS_UNUSABLE = "settings-unusable"
     HTTP_NOT_LISTENING = "http-not-listening"
+    PROGRAMS_HELD = "programs-held"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -74,6 +75,7 @@ REASON_TEXTS = {
         "the wallet service runs without its HTTP API, webhooks and notifications; see `assent doctor`"
     ),
     ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without one of its listeners; see `assent doctor`",
+    ReasonCode.PROGRAMS_HELD: "the client may have missed payments, so programs or payments wait; see `assent doctor`",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -170,6 +172,8 @@ def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode
         yield ReasonCode.SETTINGS_UNUSABLE
     elif service.stopped:
         yield ReasonCode.HTTP_NOT_LISTENING
+    if service.is_held:
+        yield ReasonCode.PROGRAMS_HELD
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
     for wallet in service.wallets.values():

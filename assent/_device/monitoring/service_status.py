@@ -55,9 +55,11 @@ class ServiceStatus(Struct, frozen=True):
         has_coordinator: whether a coordinator can be reached, or None while no request needs one.
         channels: what the hosts last said of the channel wallets.
         stopped: why each part that service.yaml asks for is not running.
+        is_held: programs or payments wait for `assent service resume`.
     """
 
     wallets: dict[str, FollowedWallet]
     has_coordinator: bool | None
     channels: tuple[ChannelHealth, ...] = ()
     stopped: dict[StoppedPart, str] = {}
+    is_held: bool = False

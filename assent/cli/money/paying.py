@@ -9,7 +9,6 @@ from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from assent._client.client_device import reject_viewer
-from assent._client.held_programs import check_not_held
 from assent._client.payee_names import (
     check_names,
     learn_from_cluster,
@@ -65,9 +64,6 @@ def paying(
         payment=payment,
     ) as command:
         command.is_timed = True
-        if key is not None:  # the error has no outcome, since the earlier client may have paid
-            ledger = command.wallet.ledger
-            check_not_held(ledger.client_wallets(), ledger.wallet_id)
         with command.reporting_outcome(needs_payment=replacing, key=key), _advising(call, command):
             yield command
 

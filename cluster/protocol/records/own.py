@@ -1,7 +1,10 @@
-"""A client's records of its owner's labels, and of whether programs may use it after a recovery."""
+"""A client's records of its owner's labels, and of whether programs may use it after it has missed payments."""
 
 from __future__ import annotations
 
+from enum import StrEnum
+
+from cluster.protocol.messages.types import Bytes16, Bytes32
 from cluster.protocol.records.log import Body
 
 
@@ -15,15 +18,47 @@ class LabelRecord(Body, frozen=True):
 
 
 class ProgramsHeld(Body, frozen=True):
-    """This client was recovered or replaces another, so it knows neither the earlier keys nor the unpaid addresses."""
+    """This client was recovered, newly enabled or replaces another, so it knows no earlier keys or unpaid addresses."""
 
 
 class ProgramsResumed(Body, frozen=True):
     """The owner has set the next address of this record's wallet, and accepts that earlier keys are forgotten."""
 
 
+class BehindSign(StrEnum):
+    """What has shown that a client may run from an old copy of its log."""
+
+    SPEND = "unrecorded-spend"
+    REQUEST = "unrecorded-request"
+    QUARANTINE = "node-quarantined"
+
+
+class ClientBehind(Body, frozen=True):
+    """This client seems to be an old copy. In all its wallets, programs and the payments that are open now are held."""
+
+    sign: BehindSign
+
+
+class MissedSpend(Body, frozen=True):
+    """Another copy of this client has requested a transaction. `outputs` omits change, and `payments` are held."""
+
+    txid: Bytes32
+    outputs: tuple[tuple[bytes, int], ...]
+    payments: tuple[Bytes16, ...]
+
+
+class PaymentReleased(Body, frozen=True):
+    """A payment is no longer held. `imported` is the id of the imported payment whose spend has paid it, or empty."""
+
+    payment: Bytes16
+    imported: bytes
+
+
 OWN_KINDS: dict[str, type[Body]] = {
     "label": LabelRecord,
     "programs-held": ProgramsHeld,
     "programs-resumed": ProgramsResumed,
+    "client-behind": ClientBehind,
+    "missed-spend": MissedSpend,
+    "payment-released": PaymentReleased,
 }

@@ -21,7 +21,6 @@ from assent._client.channels.payments.intake import (
 )
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.channels.payments.settling import ask_quote
-from assent._client.held_programs import check_not_held
 from assent._client.lightning.status import connector_of
 from assent._client.payment_state.loop_outs import all_loops, loop_of
 from assent._client.payment_state.reporting import Reporter
@@ -149,8 +148,6 @@ def _earlier(
             loops = [loop for loop in standing if not (order.again and (loop.returned or loop.failure))]
         if equal := next((loop for loop in loops if loop and wish.means(loop.offer)), None):
             return loop_out_of(ledger, equal)
-        if order.key is not None:
-            check_not_held(ledger.client_wallets(), ledger.wallet_id)
         accepted_before(command.wallet, authority, asked, CHANNEL_INTAKE)
     return None
 

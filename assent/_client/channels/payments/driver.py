@@ -139,7 +139,7 @@ class PaymentDriver:
         waiting = (
             p for p in loaded if p.stop is None and p.channel is not None and p.channel.request is None
         )
-        return [payment for payment in waiting if not self._holds_back(payment)]
+        return [payment for payment in waiting if not payment.is_doubted and not self._holds_back(payment)]
 
     def _has_work(self) -> bool:
         if self._index.channels.overdue(self._ledger.now_ms()):

@@ -16,7 +16,7 @@ from assent._client.channels.payments.choosing import Via, channel_wallets, firs
 from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
 from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.orders import with_invoice
-from assent._client.held_programs import forgotten_source, is_held
+from assent._client.held_programs import forgotten_source, hold_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payment_state.sources import SourceBill, paying_source, source_name
@@ -71,7 +71,7 @@ def sourced_order(
     if (repeated := repeated_order(wallet, bill)) is not None:
         return repeated
     is_meant = bill.is_key_random or (bill.again and bill.key is None)  # a device warns its own user
-    if not is_meant and is_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
+    if not is_meant and hold_of(wallet.ledger.client_wallets(), wallet.ledger.wallet_id):
         raise forgotten_source()
     hosts = channel_wallets(wallet, is_named=is_named, is_needed=bool(source.offer) or via is Via.CHANNEL)
     with guarding_fallback(command, bill):

@@ -1,0 +1,1 @@
+"""Finds out whether a client has missed payments, and lets its owner end the hold that follows."""

@@ -1,0 +1,60 @@
+"""Asks the coordinators, and the node beside a client, whether a later copy of that client has made requests."""
+
+from __future__ import annotations
+
+from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.missed import MissedSpends
+from assent._client.session import ClientSession
+from assent._client.stamps import file_stamp
+from assent._client.state import SyncedWallet
+from cluster.process.control_socket import process_at
+from taproot import CHANGE
+
+__all__ = ["ask_for_missed"]
+
+
+def ask_for_missed(client: ClientSession | None, wallet: SyncedWallet, *, awaits_node: bool = False) -> bool:
+    """Ask, and hold the client if it has missed anything. Return False if asking the node again may tell more.
+
+    Without `client`, only the node is asked. `ledger.has_asked` is set once a coordinator has answered and, with
+    `awaits_node`, the node knows whether its own data is the latest.
+    """
+    ledger, run = wallet.ledger, _service_run(wallet.ledger)
+    is_viewer = ledger.party is None or ledger.party.config.role != "client"
+    # No folder is restored under a running service, so one whole answer serves all processes until it stops.
+    if is_viewer or (
+        client is not None and run and wallet.book.rows("SELECT 1 FROM asked_in WHERE run = ?", run)
+    ):
+        ledger.has_asked = True
+        return True
+    lost = find_lost_requests(client, wallet)
+    if lost.requests or lost.quarantined_ms:
+        _record(ledger, lost)
+    is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
+    ledger.has_asked |= bool(lost.answered) and (is_node_sure or not awaits_node)
+    if run and lost.answered and is_node_sure:
+        with wallet.book.writing() as db:
+            db.execute("REPLACE INTO asked_in VALUES (1, ?)", (run,))
+    return is_node_sure
+
+
+def _service_run(ledger: Ledger) -> str:
+    """Return a text that differs for each start of the wallet service, or "" if it is not running."""
+    socket = None if ledger.party is None else ledger.party.datadir.control_socket
+    return "" if socket is None or not process_at(socket) else str(file_stamp(socket) or "")
+
+
+def _record(ledger: Ledger, lost: LostRequests) -> None:
+    with ledger.locked():
+        missed = MissedSpends(ledger)
+        records = missed.node_quarantined(lost.quarantined_ms)
+        for request in lost.requests:
+            spend = request.subject.spend
+            paid = (output for output in spend.outputs if output.path is None or output.path.branch != CHANGE)
+            outputs = tuple((output.script_pubkey, output.amount_sats) for output in paid)
+            # Only the expiry is signed. It limits how long a coordinator can pass an old request off as new.
+            before_ms = min(request.seen_ms or request.expires_at_ms, request.expires_at_ms)
+            records += missed.requested(spend.txid, outputs, before_ms)
+        if records:
+            ledger.append(records)

@@ -1,0 +1,181 @@
+"""Turns the owner's decisions about held payments into records. A payment without a decision stays held."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from assent._client.hold.review import Doubts, UnrecordedSpend
+from assent._client.payment_state.doubts import doubted_ids, owed_outputs
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Payment
+from assent._client.payments.repeats import find_named
+from assent._client.payments.wording import shown_txid
+from cluster.errors import UsageError
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.own import MissedSpend, PaymentReleased
+from cluster.protocol.records.payments import (
+    PaymentOutput,
+    PaymentRecord,
+    QueuedRecord,
+    StopReason,
+    StopRecord,
+)
+
+__all__ = ["Decided", "Decisions"]
+
+
+@dataclass(frozen=True, slots=True)
+class Decisions:
+    """What the owner says about held payments, each of which is named by its id or key.
+
+    Attributes:
+        paid: payments, each with the start of the txid that paid it. That may be empty if only one spend can have.
+        unpaid: payments that nothing has paid. They go on, or expire if their deadline has passed.
+        accept_matches: a payment is paid if just one confirmed spend, of this client, pays it and no equal one.
+        pay_unmatched: a payment is unpaid if it is no invoice, and no listed spend pays any of its payees.
+    """
+
+    paid: tuple[tuple[str, str], ...] = ()
+    unpaid: tuple[str, ...] = ()
+    accept_matches: bool = False
+    pay_unmatched: bool = False
+
+
+class Decided:
+    """Checked decisions. Raises UsageError if one contradicts the listed spends. Hold the client's lock."""
+
+    def __init__(self, ledger: Ledger, decisions: Decisions) -> None:
+        self._ledger = ledger
+        self._doubts = Doubts(ledger)
+        self._undecided = {payment.id: payment for payment in self._doubts.matches}
+        self.paid: dict[UnrecordedSpend, list[Payment]] = {}
+        self.unpaid = [self._take(name) for name in decisions.unpaid]
+        for name, digits in decisions.paid:
+            payment = self._take(name)
+            self.paid.setdefault(self._named_spend(payment, digits), []).append(payment)
+        if decisions.accept_matches:
+            self._accept_matches()
+        for payment in self.undecided if decisions.pay_unmatched else ():
+            if not self._doubts.may_be_paid(payment):
+                self.unpaid.append(self._undecided.pop(payment.id))
+        for spend, payments in self.paid.items():
+            self._check_shares(spend, payments)
+
+    @property
+    def undecided(self) -> list[Payment]:
+        """The payments that stay held."""
+        return list(self._undecided.values())
+
+    def records(self) -> list[Body]:
+        """Return the records of the decisions. They also release the payments that a block has decided."""
+        now_ms = self._ledger.now_ms()
+        kept = {*self._undecided, *(payment.id for payments in self.paid.values() for payment in payments)}
+        released = (payment_id for payment_id in doubted_ids(self._ledger.book) if payment_id not in kept)
+        records: list[Body] = [PaymentReleased(now_ms, payment_id, b"") for payment_id in released]
+        for spend, payments in self.paid.items():
+            records += _paid_records(spend, payments, now_ms)
+        return records
+
+    def _take(self, name: str) -> Payment:
+        payment_id = find_named(self._ledger, name)
+        if payment_id not in self._undecided:
+            raise _invalid(
+                f"payment {payment_id.hex()[:12]} is named twice, is not held, or is held as a part of its batch"
+            )
+        return self._undecided.pop(payment_id)
+
+    def _named_spend(self, payment: Payment, digits: str) -> UnrecordedSpend:
+        named = (s for s in self._doubts.matches[payment] if shown_txid(s.txid).startswith(digits.lower()))
+        spends = [spend for spend in named if spend.can_settle(payment)]
+        if len(spends) > 1:
+            raise _invalid(
+                f"several spends can have paid payment {payment.short_id}, so name one by its txid"
+            )
+        if not spends:
+            raise _invalid(f"no such confirmed spend pays the payees of payment {payment.short_id}")
+        return spends[0]
+
+    def _accept_matches(self) -> None:
+        claims: dict[UnrecordedSpend, list[Payment]] = {}
+        ambiguous = set[UnrecordedSpend]()
+        for payment in self.undecided:
+            spends = [spend for spend in self._doubts.matches[payment] if spend.can_settle(payment)]
+            if len(spends) == 1:
+                claims.setdefault(spends[0], []).append(payment)
+            else:
+                ambiguous.update(spends)
+        for spend, claimants in claims.items():
+            payments = [*self.paid.get(spend, ()), *claimants]
+            is_enough = _owed(spend, payments) <= Counter(spend.outputs)
+            if is_enough and spend.missed_ms is not None and spend not in ambiguous:
+                self.paid[spend] = payments
+                for payment in claimants:
+                    del self._undecided[payment.id]
+
+    def _check_shares(self, spend: UnrecordedSpend, payments: Sequence[Payment]) -> None:
+        txid = shown_txid(spend.txid)
+        if not _owed(spend, payments) <= Counter(spend.outputs):
+            raise _invalid(f"one output of {txid} cannot have paid two payments")
+        left = Counter(spend.outputs) - _owed(spend, payments)
+        for other in self.undecided if left else ():  # no payment can join a batch later
+            if (
+                spend in self._doubts.matches[other]
+                and spend.can_settle(other)
+                and _owed(spend, [other]) <= left
+            ):
+                raise _invalid(f"{txid} may also have paid payment {other.short_id}, so decide both at once")
+
+
+def _invalid(text: str) -> UsageError:
+    return UsageError(
+        f"{text}; nothing was changed, see `assent service resume --list`", code="invalid-payment"
+    )
+
+
+def _owed(spend: UnrecordedSpend, payments: Sequence[Payment]) -> Counter[tuple[bytes, int]]:
+    return Counter(output for p in payments for output in owed_outputs(p.record, spend.outputs).elements())
+
+
+def _paid_records(spend: UnrecordedSpend, payments: Sequence[Payment], now_ms: int) -> list[Body]:
+    """Return the records that move a spend from its imported payment to the payments that it has paid."""
+    imported, first = spend.imported, payments[0]
+    assert imported is not None  # see `can_settle`
+    records: list[Body] = [PaymentReleased(now_ms, payment.id, imported.id) for payment in payments]
+    if spend.missed_ms is None:  # it must stay listed for any equal payment that is still held
+        records.append(MissedSpend(now_ms, spend.txid, spend.outputs, ()))
+    if spend.is_exactly(first):
+        payer_id = first.id
+        records += (StopRecord(now_ms, first.id, a.txid, StopReason.WITHDRAW, "") for a in first.attempts)
+    else:
+        payer_id = os.urandom(16)
+        records += _batch_records(payer_id, imported.record, spend, payments)
+    return [*records, replace(imported.attempts[0].record, payments=(payer_id,))]
+
+
+def _batch_records(
+    batch_id: bytes, imported: PaymentRecord, spend: UnrecordedSpend, payments: Sequence[Payment]
+) -> list[Body]:
+    """Return a batch of `payments`, in which each further output of the spend is an imported member."""
+
+    def queued(payment_id: bytes, members: tuple[bytes, ...] = ()) -> QueuedRecord:
+        return QueuedRecord(imported.at_ms, payment_id, b"", 0, not members, members, None)
+
+    left = Counter(spend.outputs) - _owed(spend, payments)
+    others = [replace(imported, id=os.urandom(16), outputs=(PaymentOutput(*o),)) for o in left.elements()]
+    members = [*(payment.record for payment in payments), *others]
+    members.sort(key=lambda member: spend.outputs.index((member.outputs[0].script, member.outputs[0].sats)))
+    batch = replace(
+        imported,
+        id=batch_id,
+        reference=batch_id,
+        outputs=tuple(output for member in members for output in member.outputs),
+        origin=payments[0].record.origin,
+        device=payments[0].record.device,
+    )
+    ids = tuple(member.id for member in members)
+    return [*others, *(queued(other.id) for other in others), batch, queued(batch_id, ids)]

@@ -1,0 +1,121 @@
+"""Lets programs use a wallet of a held client again; see `assent._client.held_programs`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from msgspec import Struct
+
+from assent._client.addresses.addresses import gap_start
+from assent._client.held_programs import HoldReason, hold_of
+from assent._client.hold.asking import ask_for_missed
+from assent._client.hold.deciding import Decided, Decisions
+from assent._client.hold.review import HoldReview, review_hold
+from assent._client.payment_state.upkeep import refresh
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
+from assent.events import Progress
+from cluster.errors import Refused, StateError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
+from cluster.protocol.records.journal import AddressRecord
+from cluster.protocol.records.own import ProgramsResumed
+from taproot import RECEIVE
+
+__all__ = ["Resumed", "list_hold", "resume_programs"]
+
+
+class Resumed(Struct, frozen=True):
+    """Programs may use `wallet`, and get no address below `next_index`. `still_held` names those that they may not.
+
+    `paid` and `unpaid` have the ids of the payments that were decided, and `undecided` of those that stay held.
+    """
+
+    wallet: str
+    next_index: int
+    still_held: tuple[str, ...]
+    paid: tuple[str, ...] = ()
+    unpaid: tuple[str, ...] = ()
+    undecided: tuple[str, ...] = ()
+
+
+def list_hold(progress: Progress, datadir: DataDir, name: str) -> HoldReview:
+    """Sync a wallet, and return what `resume_programs` would show. Raise ChainError if the sync fails."""
+    with _caught_up(progress, datadir, name) as wallet:
+        wallet.online()
+        return review_hold(wallet.ledger)
+
+
+def resume_programs(
+    progress: Progress,
+    datadir: DataDir,
+    name: str,
+    next_index: int,
+    confirm: Callable[[], bool],
+    decide: Callable[[HoldReview], Decisions] = lambda review: Decisions(),
+) -> Resumed:
+    """Store that the addresses below `next_index` were handed out, and let programs go on. This can be repeated.
+
+    `decide` asks the owner which held payments are paid, and `confirm` to accept that missed keys are forgotten.
+
+    Raises:
+        Refused: the owner does not confirm.
+        UsageError: the index is beyond the gap limit, or a decision is invalid.
+        ChainError: an old copy cannot sync, and so cannot list what it has missed.
+        StateError: the list changed while the owner was asked.
+    """
+    with _caught_up(progress, datadir, name) as wallet:
+        _check_index(wallet, next_index)
+        review = review_hold(wallet.ledger)
+        if review.payments or review.reason not in (None, HoldReason.NO_HISTORY):
+            wallet.online()
+        decisions = decide(review)
+        if review.reason is not None and not confirm():
+            raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+        with wallet.ledger.locked():
+            if review_hold(wallet.ledger) != review:
+                raise StateError(
+                    "the list of spends and held payments has changed meanwhile; run this command again",
+                    code="concurrent-payment",
+                )
+            return _store(wallet, next_index, Decided(wallet.ledger, decisions))
+
+
+@contextmanager
+def _caught_up(progress: Progress, datadir: DataDir, name: str) -> Iterator[SyncedWallet]:
+    with opened(datadir, "client") as party:
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        with synced_wallet(progress, datadir, known, party) as wallet:
+            ask_for_missed(None, wallet)
+            yield wallet
+
+
+def _check_index(wallet: SyncedWallet, next_index: int) -> None:
+    entry = wallet.ledger.client_wallets().of_wallet(wallet.ledger.wallet_id)
+    end = wallet.book.wallet.gap_end(RECEIVE, next_receive=gap_start(entry, wallet.book))
+    if next_index > end:
+        wallet.online()  # without a sync, the gap starts too early
+        raise UsageError(
+            f"--next-index {next_index} is beyond the gap limit, which ends at {end}; if that many "
+            f"addresses were handed out, first run `assent address --used {next_index}`",
+            code="index-beyond-gap",
+        )
+
+
+def _store(wallet: SyncedWallet, next_index: int, decided: Decided) -> Resumed:
+    ledger, book = wallet.ledger, wallet.book
+    skipped = [AddressRecord(ledger.now_ms(), next_index - 1)] if next_index else []
+    ledger.append([*skipped, *decided.records(), ProgramsResumed(ledger.now_ms())])
+    refresh(ledger)
+    with book.writing():
+        book.scans.recheck_handed_out()
+    wallets = ledger.client_wallets()
+    return Resumed(
+        wallet.known.wallet.charter.name,
+        max(ledger.used.next_address, book.next_index(RECEIVE)),
+        tuple(name for name, entry in wallets.wallets.items() if hold_of(wallets, entry.charter.wallet_id)),
+        paid=tuple(payment.id.hex() for payments in decided.paid.values() for payment in payments),
+        unpaid=tuple(payment.id.hex() for payment in decided.unpaid),
+        undecided=tuple(payment.id.hex() for payment in decided.undecided),
+    )

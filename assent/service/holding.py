@@ -1,0 +1,83 @@
+"""Decides when the wallet service asks whether its client has missed payments, and reports a hold."""
+
+from __future__ import annotations
+
+import time
+
+from assent._client.held_programs import Hold, HoldReason, hold_of
+from assent._client.hold.asking import ask_for_missed
+from assent._client.hold.review import held_payments
+from assent._client.payment_state.loop_outs import open_loops
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.swaps import has_unfinished_swaps
+from assent._client.service_config import service_file
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from assent.service.events import HoldChecked, ServiceTrouble
+from assent.service.retrying import Retry
+from cluster.errors import PeerError, Refused
+
+__all__ = ["HoldWatch"]
+
+_LONGEST_RETRY_S = 15.0
+
+_NODE_WAIT_S = 10.0
+"""How long the queue waits for the node beside the client, which may start at the same time. Others can sign."""
+
+_NO_ANSWER = "no coordinator has said whether this client has missed payments, so the queue waits"
+
+
+class HoldWatch:
+    """Asks at the start of a wallet's worker, and again until a coordinator and the node beside have answered."""
+
+    def __init__(self, client: ClientSession, wallet: SyncedWallet) -> None:
+        self._client = client
+        self._wallet = wallet
+        self._retry = Retry(_LONGEST_RETRY_S)
+        self._hold: Hold | None = None
+        self._is_blocked = False
+        self._is_node_sure = False
+        self._node_awaited_until = time.monotonic() + _NODE_WAIT_S
+        self.is_held = False
+
+    def ask(self, state: PaymentState) -> bool:
+        """Ask if that is due, and return True if it was."""
+        ledger = self._wallet.ledger
+        if (ledger.has_asked and self._is_node_sure) or not self._retry.is_due:
+            return False
+        if not self._retry.tries and self._has_urgent_work(state):
+            self._retry.postpone()
+            return False
+        awaits_node = time.monotonic() < self._node_awaited_until
+        client = None if ledger.has_asked else self._client
+        self._is_node_sure = ask_for_missed(client, self._wallet, awaits_node=awaits_node)
+        self._retry.postpone()
+        self._is_blocked = not (ledger.has_asked or awaits_node) and ledger.index.queue.has_waiting()
+        if self._is_blocked:
+            error = PeerError(_NO_ANSWER, code="coordinator-unreachable")
+            self._retry.report(self._wallet.progress, ServiceTrouble.of("the queue", error))
+        return True
+
+    def _has_urgent_work(self, state: PaymentState) -> bool:
+        """Return True for a rescue, refund, cancellation or claim, which gets a round before the first question."""
+        book = self._wallet.book
+        races = any(p.has_given_inputs or (p.stop is not None and state.wanted(p)) for p in state.holders())
+        return races or bool(open_loops(book)) or has_unfinished_swaps(book, self._wallet.swaps)
+
+    def report(self) -> None:
+        """Report for `assent health` whether anything waits for the owner, and log a new hold."""
+        ledger = self._wallet.ledger
+        hold = hold_of(ledger.client_wallets(), ledger.wallet_id)
+        # The owner of a recovered client that serves no program never needs to resume it.
+        if (
+            hold
+            and hold.reason is HoldReason.NO_HISTORY
+            and not service_file(self._client.party.datadir).exists()
+        ):
+            hold = None
+        if hold is not None and hold != self._hold:
+            error = Refused(f"{hold.describe()}; see `assent service resume --list`", code="programs-held")
+            self._wallet.progress(ServiceTrouble.of(f"wallet {hold.wallet}", error))
+        self._hold = hold
+        self.is_held = hold is not None or bool(held_payments(ledger))
+        self._wallet.progress(HoldChecked(ledger.wallet_id, self.is_held, self._is_blocked))

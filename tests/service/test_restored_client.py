@@ -1,0 +1,258 @@
+"""A client that runs from an old copy of its folder is held, and pays nothing twice. Everybody here is honest."""
+
+import io
+import shutil
+
+import pytest
+from worlds.homely import PASS
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_queue import QueuePocket, script_of, submission
+from worlds.spends import RESCUE
+
+from assent._client.hold.notices import held_wallets
+from assent._client.node_activity import NodeActivity, NodeAnswer
+from assent._client.payments.results import outcome_of
+from assent._device.monitoring.checks import _service_faults
+from assent.cli.commands import run
+from assent.service.status import StatusBoard
+from cluster.protocol.messages.kinds import Kind
+from taproot import Network, script_to_address
+
+TO = script_to_address(RESCUE, Network.REGTEST)
+NOW = ("--fee", "2sat/vB", "--wait", "0s")
+
+
+def address(number):
+    return script_to_address(script_of(number), Network.REGTEST)
+
+
+class Restorable(QueuePocket):
+    def queue_and_copy(self, *numbers, **more):
+        assert self.codes(*(submission(n, self.shop, **more) for n in numbers)) == ["new"] * len(numbers)
+        shutil.copytree("client", "copy")
+
+    def work(self, blocks=6):
+        with self.serving():
+            self.serve(8)
+            self.mine(blocks)
+
+    def restore(self):
+        shutil.rmtree("client")
+        shutil.move("copy", "client")
+
+    def resume(self, *more, **options):
+        return self("service", "resume", "--next-index", "0", "--forget-keys", *more, **options)
+
+    def outcomes(self, *numbers):
+        return [outcome_of(self.info(number), was_broadcast=True) for number in numbers]
+
+    def held(self):
+        return [(wallet.reason, wallet.payments) for wallet in held_wallets(self.datadir)]
+
+    def faults(self):
+        board = StatusBoard(lambda _: None)
+        for event in self.events:
+            board.report(event)
+        return list(_service_faults(board.status([], has_coordinator=None), "regtest"))
+
+
+def make(tmp_path, monkeypatch, capsys, policy=POLICY):
+    pocket = Restorable(a_home(tmp_path, policy=policy), monkeypatch, capsys)
+    pocket.earn(1_000_000)
+    pocket("balance")
+    pocket.shop = pocket.token()
+    return pocket
+
+
+@pytest.fixture
+def pocket(tmp_path, monkeypatch, capsys):
+    return make(tmp_path, monkeypatch, capsys)
+
+
+@pytest.mark.parametrize("hours", [0, 24 * 9])
+def test_the_queue_is_neither_paid_again_nor_called_unpaid(pocket, hours):
+    pocket.queue_and_copy(1, 2, 3)
+    pocket.work()
+    txids = [pocket.info(number).txid for number in (1, 2, 3)]
+    pocket.restore()
+    pocket.skip(hours)
+    pocket.work()
+    assert pocket.payees(mined=True) == [1, 2, 3]
+    assert (pocket.outcomes(1, 2, 3), pocket.faults()) == (["pending"] * 3, ["programs-held"])
+    assert pocket.codes(submission(1, pocket.shop), submission(4, pocket.shop)) == ["known", "programs-held"]
+    assert [p["paid_by"] for p in pocket("service", "resume", "--list")["payments"]] == [[t] for t in txids]
+
+    assert len(pocket.resume("--pay-unmatched")["undecided"]) == 3
+    pocket.work(1)
+    assert (pocket.outcomes(1, 2, 3), pocket.held()) == (["pending"] * 3, [(None, 3)])
+    pocket.resume("--paid", f"w1={txids[1]}", fails=2)
+    assert len(pocket.resume("--paid", f"w1={txids[0]}", "--accept-matches")["paid"]) == 3
+    assert pocket.story("w1") == ["queued", "confirmed", "final"]
+
+    pocket.datadir.coins_file(pocket.wallet.wallet_id).unlink()
+    pocket("balance")
+    assert pocket.codes(submission(4, pocket.shop)) == ["new"]
+    pocket.work()
+    assert [pocket.info(number).txid for number in (1, 2, 3)] == txids
+    assert (pocket.payees(mined=True), pocket.held(), pocket.faults()) == ([1, 2, 3, 4], [], [])
+
+
+def test_a_spend_in_a_block_holds_keys_but_not_the_owner(pocket):
+    pocket.queue_and_copy()
+    pocket.submit(submission(1, pocket.shop))
+    pocket.work()
+    pocket.restore()
+    pocket("balance")
+    assert pocket.codes(submission(1, pocket.shop)) == ["programs-held"]
+    assert pocket("receive", "--key", "order", fails=4)["error"]["code"] == "programs-held"
+    assert pocket("pay", address(2), "10_000sat", *NOW)["outcome"] == "paid"
+    pocket.work()
+    assert (pocket.payees(mined=True), pocket.held()) == ([1, 2], [("unrecorded-spend", 0)])
+
+
+@pytest.mark.parametrize("by", ["terminal", "token"])
+def test_a_key_whose_payment_is_in_no_block_yet_is_not_paid_again(pocket, by):
+    pocket.earn(900_000)
+    pocket.queue_and_copy()
+    pay = ("pay", address(1), "10_000sat", *NOW, "--key", "w1")
+    pocket(*pay)
+    pocket.restore()
+    if by == "terminal":
+        refused = pocket(*pay, fails=4)
+        assert (refused["error"]["code"], refused.get("outcome")) == ("programs-held", None)
+    else:
+        assert pocket.codes(submission(1, pocket.shop)) == ["new"]
+        pocket.work(0)
+    assert (pocket.held()[0][0], pocket.count_requests()) == ("unrecorded-request", 0)
+    resumed = pocket.resume("--accept-matches", "--pay-unmatched")
+    assert resumed["paid"] == resumed["unpaid"] == []
+    pocket.work()
+    pocket("balance")
+    assert pocket.held() == ([(None, 1)] if by == "token" else [])
+    assert pocket.payees(mined=True) == [1]
+
+
+def test_a_payment_that_was_released_before_the_coordinator_was_asked_is_held_again(pocket):
+    pocket.queue_and_copy(1)
+    pocket("pay", address(2), "10_000sat", *NOW)
+    pocket.node.confirm()
+    pocket.work(0)
+    pocket.restore()
+    assert len(pocket.resume("--pay-unmatched")["unpaid"]) == 1
+    pocket.work(0)
+    assert (pocket.held(), pocket.count_requests()) == ([(None, 1)], 0)
+
+
+def test_a_payment_whose_bump_was_missed_does_not_fail(pocket, monkeypatch):
+    pocket("pay", address(1), "10_000sat", *NOW, "--key", "w1")
+    pocket.queue_and_copy()
+    txid = pocket("bump", "--fee", "9sat/vB", "--wait", "0s")["txid"]
+    pocket.work()
+    pocket.restore()
+    assert pocket("pay", address(1), "10_000sat", *NOW, "--key", "w1", fails=5)["outcome"] == "pending"
+    pocket.work()
+    monkeypatch.setattr("sys.stdin", io.StringIO("yes\nyes\n"))
+    assert run(["service", "resume", "--next-index", "0", "--datadir", "client"]) == 0
+    assert (pocket.info(1).txid, pocket.outcomes(1), pocket.payees(mined=True)) == (
+        txid,
+        ["already_paid"],
+        [1],
+    )
+
+
+def test_a_held_payment_can_be_withdrawn_but_is_not_called_unpaid(pocket):
+    pocket.queue_and_copy(1, 2, 3)
+    for key in ("w2", "w3"):
+        pocket("cancel", key)
+    pocket.work()
+    pocket.restore()
+    assert [pocket("cancel", key)["outcome"] for key in ("w1", "w2")] == ["pending"] * 2
+    pocket.resume()
+    assert pocket.codes(submission(1, pocket.shop, key="retry", replaces="w1")) == ["payment-still-open"]
+    pocket.resume("--paid", "w1", "--unpaid", "w2", "--unpaid", "w3")
+    pocket.work()
+    assert (pocket.statuses(1, 2, 3), pocket.payees(mined=True)) == (
+        ["confirmed", "withdrawn", "confirmed"],
+        [1, 3],
+    )
+
+
+def test_one_spend_does_not_pay_two_equal_bills(pocket):
+    pocket.submit(submission(1, pocket.shop, key="twin"))
+    pocket.queue_and_copy(1)
+    pocket("cancel", "twin")
+    pocket.work()
+    pocket.restore()
+    assert len(pocket.resume("--accept-matches", "--pay-unmatched")["undecided"]) == 2
+    pocket.resume("--paid", "w1", "--paid", "twin", fails=2)
+    pocket.resume("--paid", "w1")
+    assert pocket.resume("--accept-matches", "--pay-unmatched")["undecided"] == [pocket.info("twin").id]
+
+
+def test_a_missed_batch_pays_its_members_and_is_booked_once(pocket):
+    pocket.configure("batch_every: 1s\n")
+    pocket.queue_and_copy(1, 2, batch=True)
+    pocket.submit(submission(3, pocket.shop, batch=True))
+    pocket.work()
+    pocket.restore()
+    pocket.work()
+    pocket.resume("--paid", "w1", fails=2)
+    pocket.resume("--accept-matches")
+    assert (pocket.outcomes(1, 2), pocket.payees(mined=True)) == (["already_paid"] * 2, [1, 2, 3])
+    assert pocket.story("w2")[-2:] == ["confirmed", "final"]
+    assert run(["export", "--datadir", "client"]) == 0
+    rows = pocket.capsys.readouterr().out.splitlines()
+    assert [sum(address(n) in row for row in rows) for n in (1, 2, 3)] == [1, 1, 1]
+    assert all(any(address(n) in row and f",w{n}," in row for row in rows) for n in (1, 2))
+
+
+def test_the_queue_waits_for_a_coordinators_answer_and_a_restart_holds_nobody(pocket):
+    pocket.queue_and_copy(1)
+    pocket.work(1)
+    pocket.submit(submission(2, pocket.shop))
+    pocket.world.hook = lambda sent: [] if sent.kind is Kind.ACTIVITY else pocket._divert(sent)
+    with pocket.serving():
+        pocket.serve(30)
+        assert (pocket.statuses(2), pocket.faults()) == (["queued"], ["coordinator-unreachable"])
+        pocket.world.hook = pocket._divert
+        assert pocket.serve(30, lambda: pocket.payees() == [2])
+    assert pocket.held() == pocket.faults() == []
+
+
+def test_a_quarantine_of_the_node_beside_holds_once(pocket, monkeypatch):
+    node = NodeActivity(NodeAnswer.UNPROVEN)
+    monkeypatch.setattr("assent._client.lost_requests.ask_own_node", lambda *_, **__: node)
+    pocket.queue_and_copy(1)
+    with pocket.serving():
+        pocket.serve(3)
+        node.note_check(pocket.world.now.wall_ms, is_settled=False)
+        pocket.serve(15)
+    assert (pocket.held(), pocket.payees()) == ([("node-quarantined", 1)], [])
+    pocket.resume("--pay-unmatched")
+    pocket.work(1)
+    assert (pocket.held(), pocket.payees(mined=True)) == ([], [1])
+
+
+@pytest.mark.parametrize("by", ["terminal", "token", "batch"])
+def test_a_rescue_withdraws_queued_payments(tmp_path, monkeypatch, capsys, by):
+    small = "  - {name: small, when: {pays_only: anyone, sent_up_to: 50_000sat}, then: approve}\n"
+    policy = POLICY.replace("then: approve", "then: ask").replace("tiers:\n", f"tiers:\n{small}")
+    pocket = make(
+        tmp_path, monkeypatch, capsys, f"{policy}rescue: {{to: {TO}, fee: 500_000sat, then: ask}}\n"
+    )
+    pocket("pay", address(1), "500_000sat", *NOW, fails=5)
+    if by == "terminal":
+        pocket("pay", address(2), "10_000sat", *NOW, "--queue", "--key", "w2", fails=5)
+    else:
+        assert pocket.codes(submission(2, pocket.shop, batch=by == "batch")) == ["new"]
+    rescue = ("rescue", "--to", TO, "--fee-rate", "20sat/vB", "--timeout", "1s", *PASS)
+    assert run([*rescue, "--datadir", "client"]) == 5
+    assert pocket.info(2).id[:12] in capsys.readouterr().err
+    for request_id in pocket.questions():
+        pocket.answer(request_id)
+    assert not pocket(*rescue)["unconfirmed_payments"]
+    pocket.work()
+    pocket.earn(100_000)  # a late deposit, after the owner has paid the bill from the rescue wallet
+    pocket.work()
+    assert 2 not in pocket.payees(mined=True)
+    assert pocket.statuses(2) == ["withdrawn"]
