@@ -115,6 +115,15 @@ def until_called(owner, name):
         assert called.wait(PATIENCE_S)
 
 
+def test_an_invoice_that_is_paid_elsewhere_has_no_outcome(api):
+    body = {"key": "k", "invoice": api.purse.cluster.peer_invoice(MSAT)[0]}
+    api.purse.cluster.pay_invoice(body["invoice"])
+    api.client.post("invoice-payments", body)
+    assert api.settle() == ["failed"]
+    again = api.client.post("invoice-payments", body)
+    assert (again["outcome"], again["payment"]["perhaps_paid"]) == (None, True)
+
+
 def test_an_address_is_fetched_and_paid_once_for_each_key(api):
     first, other, third = api.pay("a"), api.pay("b"), api.pay("c", invoice=api.server.lnurl)
     assert (first.status, other.status, third.status, api.pay("a").status) == (201, 201, 201, 200)

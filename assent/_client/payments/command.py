@@ -10,10 +10,11 @@ from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
 from assent._client.hold.asking import ask_for_missed
+from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
-from assent._client.payments.errors import stop_error
+from assent._client.payments.errors import perhaps_paid, stop_error
 from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.order import Order
@@ -36,6 +37,7 @@ from assent._client.payments.waiting import (
     next_steps,
     pause_watching,
 )
+from assent._client.payments.wording import explain_stop
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
@@ -326,6 +328,8 @@ class PaymentCommand:
         state = self.wallet.ledger.state(self.payment_id or b"")
         payment = state.payments.get(self.payment_id or b"")
         if payment is not None and payment.stop is not None and not state.confirmations(payment):
+            if is_perhaps_paid(payment):
+                raise perhaps_paid(explain_stop(payment.stop))
             raise stop_error(payment.stop, consequence(state, payment))
 
     def advice(self) -> str:

@@ -10,13 +10,14 @@ from assent._client.pauses import pause_after
 from assent._client.payment_state.links import linked_hashes
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
+from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments import standing
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.driver import Driver
-from assent._client.payments.errors import frozen_coin_advice
+from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.requesting import CommandSigner, collect_signatures
@@ -151,6 +152,8 @@ class Wait:
 
     def _advise_on(self, refusal: Refused) -> None:
         state, payment = self._indexed()
+        if is_perhaps_paid(payment):
+            raise perhaps_paid(str(refusal)) from None
         kind, own = payment.record.kind, state.attempt(self._txid)
         is_frozen = own is not None and FROZEN in refusal_codes(own)
         if is_frozen and self.plan.role is Role.CANCEL:
