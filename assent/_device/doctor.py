@@ -32,10 +32,10 @@ from assent._device.channels.checks import (
 )
 from assent._device.checklist import Check, open_checks
 from assent._device.monitoring.readings import stopped_parts
-from assent._device.policies.policy_checks import copy_problems, rescue_problems
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
 from assent._device.policies.vacancies import vacancies_in
+from assent._device.policy_checks import copy_problems, rescue_problems
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.processes.processes import ServiceState, is_service_running
 from assent._device.service_settings import (
