@@ -14,6 +14,7 @@ _HAPPENED = {
     "rollback-unproven": "signs nothing until its peers confirm that its data is the latest",
     "peer-rolled-back": "runs from an old copy of its data, so the others do not sign with it",
     "peer-two-lives": "has run as two copies, so the others do not sign with it",
+    "roster-split": "has proof that two rival lists of members are both final, so a node may be stolen",
     "chain-split": "has chain backends that disagree",
     "chain-went-back": "has a chain backend whose tip went back",
     "chain-stands-still": "has had no new block for hours",

@@ -130,6 +130,7 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
     for code, text, do in member_news(members_if_known(datadir)):
         is_stale = config.is_client_or_viewer and code in {
             ProblemCode.EPOCH_UNACKNOWLEDGED,
+            ProblemCode.RIVAL_ACKNOWLEDGED,
             ProblemCode.RESHARING_UNFINISHED,
         }
         yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)

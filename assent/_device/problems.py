@@ -29,6 +29,8 @@ class ProblemCode(StrEnum):
     MEMBER_CHANGE_OPEN = "member-change-open"
     MEMBER_SUSPENDED = "member-suspended"
     EPOCH_UNACKNOWLEDGED = "epoch-unacknowledged"
+    RIVAL_ACKNOWLEDGED = "rival-acknowledged"
+    ROSTER_SPLIT = "roster-split"
     RESHARING_UNFINISHED = "resharing-unfinished"
     RESHARING_STUCK = "resharing-stuck"
     OLDER_RELEASE = "older-release"

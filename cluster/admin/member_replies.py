@@ -7,6 +7,12 @@ from msgspec import Struct
 from cluster.admin.end_replies import ChangeEnd
 from cluster.admin.resharing_replies import NodeChange, ResharingShown
 
+SPLIT_ADVICE = (
+    "a node may be stolen, and each side ignores the other's removals; suspend any stolen device at every node, "
+    "and move the coins to a new cluster"
+)
+"""What to do once two rival epochs are final."""
+
 
 class MemberShown(Struct, frozen=True):
     """A party that is or was in the roster. `kind` is node, coordinator, client, person or viewer.
@@ -102,6 +108,8 @@ class MembersShown(Struct, frozen=True):
         delivered: True if a coordinator is known to hold the same changes and votes as this device.
         resharings: the proposed, running and last finished dealing of each wallet's key.
         limit: what a screen that shows `resharings` must say, or "" if there are none.
+        bound_to_rival: the nodes that have acknowledged a rival, and acknowledge this epoch only on command.
+        split: True if a rival of this device's final epoch is final too.
     """
 
     me: str
@@ -121,6 +129,8 @@ class MembersShown(Struct, frozen=True):
     delivered: bool
     resharings: tuple[ResharingShown, ...] = ()
     limit: str = ""
+    bound_to_rival: tuple[str, ...] = ()
+    split: bool = False
 
     @property
     def suspended_names(self) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
+from cluster.protocol.members.finality import acknowledged_loser
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.quorum import majority, quorum_with
 from cluster.protocol.members.statements import (
@@ -89,6 +90,8 @@ def members_shown(
         delivered=sync is not None and (sync.is_carried or any(map(sync.is_level, coordinators))),
         resharings=resharings,
         limit=LIMIT if resharings else "",
+        bound_to_rival=_names(board, (key for key in history.nodes if acknowledged_loser(history, key))),
+        split=history.split is not None,
     )
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import asdict, replace
 
 from cluster.admin.facts import grant_facts, is_drill_due
+from cluster.admin.member_replies import SPLIT_ADVICE
 from cluster.admin.replies import BackupFile, GrantLeftHere, GrantShown
 from cluster.admin.status_replies import (
     Alarm,
@@ -187,6 +188,8 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(peer.doubt.code, name_of(identity), show_command)
         if peer.hidden:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
+    if node.members.board.history.split is not None:
+        yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
     if all(entry.identity in node.members.sync.unable for entry in node.roster.coordinators):

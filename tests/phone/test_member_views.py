@@ -10,7 +10,9 @@ from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from handset.holding import create_key, exchange_codes, listed_words, skip_paper, unlock
 from handset.viewer import SOLO
+from worlds.forging import Forger
 from worlds.members import DAY_MS
+from worlds.rivals import rival_links
 
 from assent.demo.local_cluster import COORDINATOR
 from cluster.io.storage.datadir import DataDir
@@ -61,6 +63,19 @@ def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
     phone.press("Suspend ann")
     phone.reads("Suspended here")
     looked(phone, "members")
+
+
+def test_a_phone_that_confirmed_a_losing_change_offers_to_confirm_the_winner(handler):
+    at = handler()
+    world, phone = at.world, at.phone
+    links = rival_links(world, ["home", "offline"])
+    at.worker.goes_on(lambda: [Forger(world, []).deliver("phone", [link]) for link in links])
+    phone.press("Settings")
+    phone.press("Members")
+    phone.reads("confirmed the one that lost")
+    phone.press("Confirm this list")
+    phone.page.get_by_text("confirmed the one that lost").wait_for(state="detached")
+    assert world.key("phone") not in world.board("phone").history.unacknowledged()
 
 
 def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(handler, looked, monkeypatch):

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from assent._client.members.known import known_members
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.member_replies import SPLIT_ADVICE, MembersShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.hello import UPGRADE_ADVICE
 
-__all__ = ["News", "member_news", "members_if_known", "older_releases", "unacknowledged_names"]
+__all__ = ["News", "member_news", "members_if_known", "older_releases", "rival_news", "unacknowledged_names"]
 
 
 class News(NamedTuple):
@@ -43,6 +43,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
     """Yield the open changes and resharings, suspensions, and what keeps the epoch from being obeyed everywhere."""
     if shown is None:
         return
+    yield from rival_news(shown)
     if shown.removed:
         is_needed = any(shown.me in (*r.not_dealt, *r.unacknowledged) for r in shown.resharings)
         do = "keep it running, and see `assent member list`" if is_needed else "use another device"
@@ -59,7 +60,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
     if shown.suspended:
         text = f"suspended at this node: {', '.join(shown.suspended_names)}"
         yield News("member-suspended", text, "`assent member resume` ends that")
-    if shown.unacknowledged:
+    if shown.unacknowledged != shown.bound_to_rival:
         text = (
             f"no acknowledgement of epoch {shown.epoch} has reached this device from "
             f"{unacknowledged_names(shown)}, which may still obey removed members"
@@ -71,6 +72,20 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         )
         yield News("epoch-unacknowledged", text, advice)
     yield from older_releases(shown)
+
+
+def rival_news(shown: MembersShown) -> Iterator[News]:
+    """Yield the alarm for two final rivals, and name the nodes that have acknowledged a rival which lost."""
+    if shown.split:
+        yield News("roster-split", "CONFLICT: two rival epochs of the roster are both final", SPLIT_ADVICE)
+    if shown.bound_to_rival:
+        names = ", ".join(shown.bound_to_rival)
+        text = f"epoch {shown.epoch} cannot become final, because {names} acknowledged a rival first"
+        advice = (
+            "run `assent member acknowledge` there (on a phone, use Members, and on an air-gapped signer "
+            "`assent offline acknowledge`)"
+        )
+        yield News("rival-acknowledged", text, advice)
 
 
 def _resharing_news(shown: MembersShown) -> Iterator[News]:

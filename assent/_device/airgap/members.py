@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from assent._device.airgap.signer import AirGappedSigner
 from assent.events import Progress
@@ -11,14 +11,14 @@ from cluster.admin.member_checks import member_named
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
 from cluster.admin.member_verbs import members_at
-from cluster.errors import UsageError
+from cluster.errors import StateError, UsageError
 from cluster.features.airgap.device.members import answer_without_bundle, without_bundle
 from cluster.features.airgap.device.owner import Owner
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.board import Change
-from cluster.signer.node.owner_commands import Suspend
+from cluster.signer.node.owner_commands import EpochAcknowledged, NothingToAnswer, Suspend
 
-__all__ = ["answer_changes", "members_here", "reviewed", "suspend_members"]
+__all__ = ["acknowledge_epoch", "answer_changes", "members_here", "reviewed", "suspend_members"]
 
 
 def members_here(signer: AirGappedSigner, now: Now) -> MembersShown:
@@ -51,3 +51,15 @@ def suspend_members(signer: AirGappedSigner, names: Iterable[str]) -> MembersSho
     for member in members:
         run.apply_owner_command(Suspend(bytes.fromhex(member.identity)))
     return members_at(run.node, judge, run.now)
+
+
+def acknowledge_epoch(signer: AirGappedSigner, confirm: Callable[[MembersShown], None]) -> MembersShown:
+    """Acknowledge the current epoch despite an acknowledged rival, unless `confirm` raises. Return the members."""
+    run = without_bundle(signer.premises)
+    shown = members_here(signer, run.now)
+    confirm(shown)
+    try:
+        run.apply_owner_command(EpochAcknowledged(bytes.fromhex(shown.epoch_id)))
+    except NothingToAnswer as error:
+        raise StateError(str(error), code="command-not-applicable") from None
+    return members_here(signer, run.now)

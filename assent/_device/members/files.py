@@ -16,6 +16,7 @@ from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
 from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.finality import final_rival
 
 __all__ = ["export_members", "import_members"]
 
@@ -42,6 +43,7 @@ def import_members(datadir: DataDir, path: Path) -> MembersShown:
     """Store what is new in a members file at each party of this device, and return the members.
 
     Raises UsageError, with nothing stored, if the file is of another cluster or has a link that is not valid here.
+    A file from the other side of a split is taken, so that it raises the alarm.
     """
     content = read_user_file(path, max_bytes=MAX_FILE_BYTES)
     if not enter_if_admitted(datadir, content):
@@ -50,7 +52,8 @@ def import_members(datadir: DataDir, path: Path) -> MembersShown:
     links = read_members_file(content, trial).links
     # A link that lost to a rival may fork behind the final epoch, and is of no use.
     useful = tuple(link for link in links if link.number > trial.history.final.number)
-    if faults := accept(trial, Offer(useful), now().wall_ms, trial.apply):
+    faults = accept(trial, Offer(useful), now().wall_ms, trial.apply)
+    if faults and final_rival(trial.history, links) is None:
         raise UsageError(f"{path}: {faults[0]}; export the file again", code="invalid-members-file")
     client, coordinator = datadir.beside("client"), datadir.beside("coordinator")
     beside = (client,) if process_at(coordinator.control_socket) else (client, coordinator)

@@ -18,6 +18,7 @@ from assent._device.members.voters import signer_of
 from assent._device.renewal.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.member.acknowledge import acknowledge
 from assent.cli.member.add import add
 from assent.cli.member.answering import approve_change, change_prefix, refuse_change
 from assent.cli.member.connect import connect
@@ -61,6 +62,7 @@ def member() -> None:
 member.add_command(add)
 member.add_command(replace)
 member.add_command(connect)
+member.add_command(acknowledge)
 member.add_command(forget_old_words)
 
 

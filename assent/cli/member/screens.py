@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from assent._client.members.news import older_releases, unacknowledged_names
+from assent._client.members.news import older_releases, rival_news, unacknowledged_names
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.end_words import end_lines
@@ -37,6 +37,9 @@ def members_text(shown: MembersShown) -> str:
         rows.append(f"  {shown.me} has been REMOVED from the cluster")
     if shown.unacknowledged:
         rows.append(f"  not acknowledged by {unacknowledged_names(shown)}, which may obey removed members")
+    if shown.epoch > 1:
+        rows.append(f"  epoch id {shown.epoch_id[:16]}")
+    rows += [f"  {news}" for news in rival_news(shown)]
     width = max(len(member.name) for member in (*shown.members, *shown.former))
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
     if shown.former:

@@ -7,12 +7,14 @@ import click
 from assent.cli.offline.carry import carry
 from assent.cli.offline.exporting import export
 from assent.cli.offline.importing import take_answer
-from assent.cli.offline.members import members, suspend
+from assent.cli.offline.members import acknowledge, members, suspend
 from assent.cli.offline.show import address, backup, status
 from assent.cli.offline.signing import join, sign
 
 
-@click.group(commands=[carry, export, sign, take_answer, join, address, backup, status, members, suspend])
+@click.group(
+    commands=[carry, export, sign, take_answer, join, address, backup, status, members, suspend, acknowledge]
+)
 def offline() -> None:
     """Sign with an air-gapped signer, by file or QR codes.
 

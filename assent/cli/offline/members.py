@@ -1,14 +1,16 @@
-"""`assent offline members` and `suspend`: change the members on an air-gapped signer, without a bundle."""
+"""`assent offline members`, `suspend` and `acknowledge`: commands for an air-gapped signer, without a bundle."""
 
 from __future__ import annotations
 
 import click
 from msgspec.structs import replace
 
-from assent._device.airgap.members import answer_changes, suspend_members
+from assent._device.airgap.members import acknowledge_epoch, answer_changes, suspend_members
 from assent._device.airgap.signer import open_signer
 from assent._device.members.reviewing import companions
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.member.acknowledge import confirm_acknowledgement
+from assent.cli.member.options import yes_option
 from assent.cli.member.screens import members_text
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.events import Level
@@ -51,3 +53,18 @@ def suspend(call: Call, *, names: tuple[str, ...]) -> None:
             f"If the whole device is gone, also run: assent offline suspend {' '.join(others)}", Level.WARNING
         )
     call.output.give(shown, f"suspended at {shown.me}: {', '.join(shown.suspended or ())}")
+
+
+@click.command(short_help="Acknowledge an epoch despite a rival (air-gapped signer).")
+@common
+@passphrase_options
+@yes_option
+def acknowledge(call: Call, *, yes: bool) -> None:
+    """Acknowledge the current epoch at an air-gapped signer that has acknowledged a rival.
+
+    First check that `assent member list` shows the same epoch id on every node.
+    """
+    with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
+        shown = acknowledge_epoch(signer, lambda before: confirm_acknowledgement(call, before, yes=yes))
+    call.output.talk("The next answer to a bundle passes this on, and so does: assent member export FILE")
+    call.output.give(shown, members_text(replace(shown, changes=())))

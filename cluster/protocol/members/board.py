@@ -31,14 +31,23 @@ from cluster.protocol.messages.members import Statement
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import CharterRecord, RosterRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.members import LinkRecord, SharesKept, StatementRecord
+from cluster.protocol.records.members import LinkRecord, RosterSplit, SharesKept, StatementRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, RosterError, digest
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import Origin
 
 RECORD_KINDS = frozenset(
-    {"roster", "roster-link", "member-statement", "charter", "wallet", "wallet-held", "shares-kept"}
+    {
+        "roster",
+        "roster-link",
+        "roster-split",
+        "member-statement",
+        "charter",
+        "wallet",
+        "wallet-held",
+        "shares-kept",
+    }
 )
 """The kinds of record from which a board is rebuilt."""
 
@@ -128,6 +137,8 @@ class Board:
         elif isinstance(entry, LinkRecord):
             self.history.add(entry.link)
             self._roster = self._open = None
+        elif isinstance(entry, RosterSplit):
+            self.history.split = entry.link
         elif isinstance(entry, WalletRecord | WalletHeld):
             self._add_wallet(entry)
         elif isinstance(entry, SharesKept):

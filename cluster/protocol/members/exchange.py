@@ -8,8 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from cluster.protocol.members.attempt import Said
 from cluster.protocol.members.board import Board, Signed, Versioned
+from cluster.protocol.members.finality import final_rival
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.quorum import counted_signatures, majority, suffices_with
 from cluster.protocol.members.statements import (
@@ -35,7 +38,7 @@ from cluster.protocol.messages.members import (
     WalletProof,
 )
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.members import LinkRecord, StatementRecord
+from cluster.protocol.records.members import LinkRecord, RosterSplit, StatementRecord
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import Charter
 from curve import tagged_hash
@@ -153,9 +156,22 @@ def everything(board: Board, *, with_statements: bool = True) -> Offer:
     items = catalogue(board, with_statements=with_statements, with_countdowns=True).values()
     share_links = (link for chain in board.history.shares.values() for link in chain.links.values())
     return Offer(
-        (*(link for _, link in board.history.losers_first()), *share_links),
+        (*_roster_links(board), *share_links),
         tuple(item for item in items if isinstance(item, Statement)),
     )
+
+
+def _roster_links(board: Board) -> Iterator[Link]:
+    """Yield the roster links, losers first, so that a reader ends in the same final epoch even after a split."""
+    history = board.history
+    rivals = []
+    for key, link in history.losers_first():
+        if history.is_final_rival(history.epochs[key], link):
+            rivals.append(link)
+            yield replace(link, acknowledgements=())
+        else:
+            yield link
+    yield from rivals[:1]
 
 
 def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str, ...]:
@@ -172,6 +188,8 @@ def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str,
             continue
         if link is not None:
             store(LinkRecord(wall_ms, link))
+    if faults and board.history.split is None and (rival := final_rival(board.history, offer.links)):
+        store(RosterSplit(wall_ms, rival))
     for statement in offer.statements:
         if _is_news(board, statement, wall_ms):
             store(StatementRecord(wall_ms, statement))

@@ -17,6 +17,12 @@ class LinkRecord(Body, frozen=True):
     link: Link
 
 
+class RosterSplit(Body, frozen=True):
+    """The verified link of a rival of this device's final epoch, with all acknowledgements. It is never obeyed."""
+
+    link: Link
+
+
 class StatementRecord(Body, frozen=True):
     """A verified proposal to change the roster, a vote on one, or a step of dealing."""
 
@@ -85,6 +91,10 @@ class SharesKept(Body, frozen=True):
 
 class NodeJoined(Body, frozen=True):
     """This node joined a running cluster. Earlier spending is unknown here, so budgets start out used up."""
+
+
+class SeatTaken(Body, frozen=True):
+    """This node got the share of a retired node, which may have signed until now. So budgets are used up again."""
 
 
 class LaneRecord(Body, frozen=True):

@@ -129,6 +129,7 @@ export async function overview(app) {
         backlog,
         [...pending, ...changes].filter((one) => one.kind !== "request" || (!backlog && one.wallet !== wallet)).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),
+        members.split && notice("bad", t("members.split")),
         members.changes.map((one) => changeBanner(app, one)),
         deviceTroubles(app, { ...status, trouble: "" }),
         channelBanners(app, lightning),

@@ -18,6 +18,7 @@ export function memberNews(app, shown) {
   const dealing = unfinished(shown).flatMap((one) => one.changes);
   if (shown.removed && !dealing.length && !stillHolds(shown)) return [notice("bad", t("members.removed"))];
   return [
+    shown.split && notice("bad", t("members.split")),
     stillHolds(shown) || (shown.removed && notice("wait", el("p", {}, t("members.removed.needed")), onComputer([t("members.removed.command")]))),
     shown.cut_off && notice("bad", el("p", {}, t("members.cut-off")), onComputer([t("members.cut-off.command", { names: oneOf(coordinators) })]),
       app.has("moved") && button(t("members.cut-off.link"), () => app.go("moved"), "no")),
@@ -72,6 +73,16 @@ function files(app) {
     button(t("members.file.save"), async () => save((await app.ask({ do: "export-members" })).file, `members-${app.state.name}`), "quiet"));
 }
 
+// Offer to acknowledge the current epoch on a device that has acknowledged a rival.
+function boundToRival(app, shown) {
+  const go = async () => {
+    await app.phone.ask({ do: "acknowledge-epoch", id: shown.epoch_id }, await app.passkey());
+    await app.again();
+  };
+  return notice("wait", el("p", {}, t("members.rival", { id: shown.epoch_id.slice(0, 16) })),
+    onComputer([t("members.rival.command")]), button(t("members.rival.confirm"), go, "no key"));
+}
+
 const SECTIONS = { devices: ["node"], people: ["person", "viewer"], services: ["client", "coordinator"] };
 
 export async function members(app) {
@@ -89,9 +100,10 @@ export async function members(app) {
       memberNews(app, shown),
       shown.needs_new_words && notice("wait", newWords(shown.me)),
       shown.unacknowledged.length > 0 && notice("wait", t("members.unconfirmed", { names: names(shown.unacknowledged) })),
+      shown.bound_to_rival?.includes(shown.me) && boundToRival(app, shown),
       Object.entries(SECTIONS).map(section),
       rows(!unfinished(shown).length && shown.resharings.some((one) => one.stage === "done") && row(t("members.last-change"), "", () => app.go("shares"))),
-      el("div", {}, app.state.role !== "viewer" && files(app), details(facts([[t("members.version"), String(shown.epoch)], [t("members.former"), names(gone)]]))),
+      el("div", {}, app.state.role !== "viewer" && files(app), details(facts([[t("members.version"), String(shown.epoch)], [t("members.id"), shown.epoch_id.slice(0, 16)], [t("members.former"), names(gone)]]))),
     ],
   };
 }

@@ -3,10 +3,12 @@
 import asyncio
 
 import pytest
+from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 from worlds.pairings import raises_code
 from worlds.phone_owner import READY
 from worlds.policed import FRIENDS
+from worlds.rivals import rival_links
 from worlds.seated_phone import SECRET, InvitedHost, SeatedPhone, rings
 from worlds.spends import STRANGER, payment
 
@@ -58,6 +60,20 @@ def test_a_phone_signs_at_its_second_approval_and_goes_on_without_an_unlock(seat
     unlocks = phone.unlocks
     assert world.board("node0").history.final.number == phone.asks("members")["epoch"] == 2
     assert phone.unlocks == unlocks
+
+
+def test_the_passkey_frees_a_phone_that_acknowledged_a_loser(seated):
+    world, phone = seated("node1")
+    world.stop("node0")
+    world.stop("node2")
+    for link in rival_links(world, ["node0", "node2"]):
+        Forger(world, []).deliver("node1", [link])
+        world.settle()
+    shown = phone.asks("members")
+    assert shown["bound_to_rival"] == ("node1",)
+    with pytest.raises(AuthenticationError):
+        phone.asks("acknowledge-epoch", id=shown["epoch_id"])
+    assert "node1" not in phone.asks("acknowledge-epoch", id=shown["epoch_id"], proven=True)["unacknowledged"]
 
 
 def test_a_rebuilt_phone_signs_for_a_new_client_until_it_suspends_it(seated):
