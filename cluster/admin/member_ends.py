@@ -61,7 +61,8 @@ def is_enough(board: Board, edits: Edits, signers: frozenset[bytes], *, is_linke
 
 def is_needed(board: Board, edits: Edits, nodes: Collection[bytes]) -> bool:
     """Return True if a change cannot be made while all these nodes stay off."""
-    others = {node.identity for node in board.roster.nodes}.difference(nodes, edits.lost, edits.stolen)
+    voters = {node.identity for node in board.roster.nodes if board.may_vote(node.identity)}
+    others = voters.difference(nodes, edits.lost, edits.stolen)
     return not edits.resumed and not is_enough(board, edits, frozenset(others))
 
 
@@ -84,7 +85,7 @@ def change_end(change: Change, board: Board, seen: Seen) -> ChangeEnd | None:
     parts = [
         part
         for node in board.roster.nodes
-        if node.identity not in signed
+        if node.identity not in signed and board.may_vote(node.identity)
         for part in nodes.part(node.identity)
     ]
     needed = _fewest(sorted(parts, key=lambda part: (part.effort, part.until_ms or 0)), suffices)

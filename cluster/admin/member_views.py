@@ -121,6 +121,10 @@ def _names_in(change: Change, board: Board, keys: Iterable[bytes]) -> tuple[str,
     return tuple(sorted(name if owners.get(name, key) == key else f"{name} (old)" for name, key in named))
 
 
+def _voting_nodes(board: Board) -> list[bytes]:
+    return [node.identity for node in board.roster.nodes if board.may_vote(node.identity)]
+
+
 def _quorum(board: Board, edits: Edits = NO_EDITS) -> int:
     current = board.history.current
     lower = (quorum_with(charter, current, edits) for charter in board.current_charters())
@@ -189,9 +193,7 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
         approved=_names_in(change, board, approved),
         refused=_names_in(change, board, (author for author, said in answers.items() if said is Answer.NO)),
         signed=_names(board, filter(board.roster.node, signed)),
-        no_receipt=_names_in(
-            change, board, {n.identity for n in board.roster.nodes} - answers.keys() - signed
-        ),
+        no_receipt=_names_in(change, board, set(_voting_nodes(board)) - answers.keys() - signed),
         in_force=board.linked(change.id) is not None,
         waits_for=tuple(_waits(change, board, approved, signed, delay, asks_again)),
         answer=_ANSWERS[answer],
@@ -209,7 +211,7 @@ def _may_be_spares(change: Change, board: Board, heard: Collection[bytes]) -> tu
 
     edits = change.body.edits
     known = {*heard, *edits.spares, *edits.removed, board.me}
-    away = [node.identity for node in board.roster.nodes if node.identity not in known]
+    away = [key for key in _voting_nodes(board) if key not in known]
     if not away or board.linked(change.id) or is_needed(board, edits, (*edits.spares, *away)):
         return ()
     return _names(board, away)
@@ -249,7 +251,7 @@ def _waits(
     asks_again: bool,
 ) -> Iterator[str]:
     gone = {*change.body.edits.lost, *change.body.edits.stolen} - set(approved)
-    nodes = [node.identity for node in board.roster.nodes if node.identity not in gone]
+    nodes = [key for key in _voting_nodes(board) if key not in gone]
     silent = [key for key in nodes if key not in approved]
     lacking = _quorum(board, change.body.edits) - (len(nodes) - len(silent))
     unsigned = [key for key in nodes if key in approved and key not in signed and key != board.me]

@@ -73,6 +73,7 @@ class ProposalFanout:
         )
         quorums = job.subject.quorums
         is_preferred = quorums is None or frozenset(final.signers) == quorums[0]
+        is_preferred = is_preferred and self._choice.retiring(job).isdisjoint(signers)
         if is_preferred and agreed and set(signers) <= job.verdicts.keys():
             self._last_signers[_key(job)] = signers
         else:

@@ -7,6 +7,8 @@ increasing backoff.
 
 If one node refuses to sign with another, the two are kept apart as long as some quorum has no such pair. The
 honest nodes form such a quorum, so it is found even if each of them distrusts several others.
+
+A retiring node is chosen only if the others form no quorum, and never with a node that would refuse it.
 """
 
 from __future__ import annotations
@@ -28,6 +30,9 @@ PATIENCE_MS = 8_000
 
 PREFERENCE_MS = 1_000
 """How long to delay signing with a ready quorum while the nodes of a more preferred quorum may still reply."""
+
+RETIRING_REVISION = 10
+"""The first revision in which a node signs while it retires, or with one that does."""
 
 
 class QuorumSelector:
@@ -52,6 +57,10 @@ class QuorumSelector:
         responsive = [
             node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
         ]
+        if retiring := self.retiring(job):
+            yield [node for node in responsive if node not in retiring]
+            if self._awaits_staying(job, now):
+                return
         yield responsive
         if len(job.sessions) >= SPARE_SESSIONS or self._awaits_verdict(job, now):
             return
@@ -59,9 +68,25 @@ class QuorumSelector:
         for max_losses in sorted({job.losses.get(node, 0) for node in others}):
             yield responsive + [node for node in others if job.losses.get(node, 0) <= max_losses]
 
+    def retiring(self, job: Job) -> frozenset[bytes]:
+        """Return the nodes that sign for a request's wallet only until their successors have shares."""
+        return self._roster.retiring_from(job.wallet_id)
+
+    def _awaits_staying(self, job: Job, now: Now) -> bool:
+        """Return True if a request is so new that a running node's verdict may yet spare the retiring ones."""
+        silent = set(job.nodes) - job.verdicts.keys() - self.retiring(job)
+        is_new = now.monotonic_ms - job.begun_at_ms < PREFERENCE_MS
+        return is_new and any(self._presence.serves(node, now.monotonic_ms) for node in silent)
+
+    def _refused_retiring(self, job: Job, node: bytes) -> frozenset[bytes]:
+        """Return the retiring nodes that a node will not sign with. Trying anyway would use up the sessions."""
+        is_older = 0 < self._presence.revision(node) < RETIRING_REVISION
+        return frozenset(other for other in self.retiring(job) if is_older or (node, other) in job.doubts)
+
     def _may_sign(self, job: Job, node: bytes) -> bool:
         """Return False for a node that could not read an order, or that the wallet's other nodes have removed."""
         is_unable = self._presence.mismatched(node) or self._presence.is_behind(node, job.wallet_id)
+        is_unable = is_unable or node in self._refused_retiring(job, node)
         return not is_unable and self._roster.counts_in(node, job.wallet_id)
 
     def quorum(self, job: Job, nodes: list[bytes], now: Now) -> frozenset[int] | None:
@@ -134,6 +159,7 @@ class QuorumSelector:
         entry = self._roster.node(node)
         role = entry.role if entry is not None else ""
         doubts = frozenset(other for doubter, other in apart if doubter == node)
+        doubts |= self._refused_retiring(job, node)
         return Candidate(node, Seat(role, verdict.policy_digest), conditions_of(verdict), doubts)
 
 

@@ -22,7 +22,7 @@ from cluster.features.audit.window_totals import RuleTotals
 from cluster.protocol.records.clocks import HourRecord, RecoveredRecord
 from cluster.protocol.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.members import NodeJoined, SeatTaken
 from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.protocol.requests.subject import Subject
@@ -62,7 +62,7 @@ def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Res
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
                 book.exhausted_by = book.exhausted_by if confirmed else "a recovery"
-            case NodeJoined(at_ms=at_ms):
+            case NodeJoined(at_ms=at_ms) | SeatTaken(at_ms=at_ms):
                 book.exhausted_ms, book.exhausted_by = max(book.exhausted_ms or 0, at_ms), "joining"
             case HourRecord(ahead_ms=ahead_ms):
                 book.ahead_ms = ahead_ms

@@ -258,11 +258,14 @@ class Board:
 
     def may_vote(self, identity: bytes) -> bool:
         """Return True if this key may propose changes and vote on them."""
-        return self.roster.role_of(identity) in {"node", "person"}
+        return (
+            self.roster.role_of(identity) in {"node", "person"} and identity not in self.roster.only_signing
+        )
 
     def hears(self, identity: bytes) -> bool:
         """Return True if statements are exchanged with this party. A node that is leaving needs them to deal."""
-        return self.may_vote(identity) or any(node.identity == identity for node in self.roster.leaving)
+        nodes = (*self.roster.nodes, *self.roster.leaving)
+        return self.may_vote(identity) or any(node.identity == identity for node in nodes)
 
     def obstacle(self, change: Change) -> str:
         """Return why a proposal cannot lead to a new epoch or end a suspension now, or "" if it can."""

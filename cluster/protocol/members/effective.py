@@ -2,13 +2,16 @@
 
 A quorum of nodes must not gain power over a wallet that needs more of them. So a newcomer counts in a wallet only
 once t of its members have signed, and a removed party stays in it until t nodes have. A removed node also stays
-while the wallet would be left with fewer than t.
+while the wallet would be left with fewer than t, and one that retires with a successor signs until the
+new shares count.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
+
+from msgspec.structs import replace
 
 from cluster.protocol.members.epoch import Epoch, with_members
 from cluster.protocol.members.history import History
@@ -128,9 +131,6 @@ def effective_roster(
     """
     if not history.links:
         return history.first
-    current = history.current
-    ever = {key: m for epoch in history.epochs.values() for key, m in epoch.members.items()}
-    ever |= {**current.former, **current.members}  # a rival may give the same key another kind or other roles
     counted = {
         c.wallet_id: _parties_of(history, c, (removed_before or {}).get(c.wallet_id, ())) for c in charters
     }
@@ -140,18 +140,39 @@ def effective_roster(
     }
     for chain, reached in following.items():
         counted.get(reached.wallet_id, set()).update(_handing_over(history, chain, reached))
-    keys = ({*current.members, *current.nodes.present} - history.removed).union(*counted.values())
-    if not any(ever[key].kind == "coordinator" for key in keys & ever.keys()):  # rivals have each removed one
-        keys |= {key for key, member in current.members.items() if member.kind == "coordinator"}
-    keys |= {me} & {*ever, *history.nodes}
-    # A successor comes before a predecessor that a wallet still keeps, since both may have one name.
-    members = [member for key, member in (dict(current.members) | ever).items() if key in keys]
-    nodes = {**current.nodes.present, **history.nodes, **current.nodes.present}
-    plain = with_members(history.first, members, (node for key, node in nodes.items() if key in keys))
+    retiring = frozenset(
+        (c.wallet_id, key) for c in charters for key in _retiring(history, c) - counted[c.wallet_id]
+    )
     shares = (
         chain.epoch_for(me, following[chain].epoch if chain in following else None)
         for chain in history.shares.values()
     )
+    return replace(
+        _roster_of(history, counted, retiring, me),
+        shares=tuple(epoch.holders for epoch in shares if epoch.parent is not None),
+        newest_shares=tuple(chain.current.holders for chain in following if chain.current.parent),
+        final_shares=tuple(chain.final.holders for chain in following if chain.final.parent),
+    )
+
+
+def _roster_of(
+    history: History, counted: Mapping[bytes, set[bytes]], retiring: frozenset[tuple[bytes, bytes]], me: bytes
+) -> LaterRoster:
+    """Return the roster without shares. `counted` has each wallet's parties, and `retiring` its further signers."""
+    current = history.current
+    ever = {key: m for epoch in history.epochs.values() for key, m in epoch.members.items()}
+    ever |= {**current.former, **current.members}  # a rival may give the same key another kind or other roles
+    keys = ({*current.members, *current.nodes.present} - history.removed).union(*counted.values())
+    if not any(ever[key].kind == "coordinator" for key in keys & ever.keys()):  # rivals have each removed one
+        keys |= {key for key, member in current.members.items() if member.kind == "coordinator"}
+    keys |= {me} & {*ever, *history.nodes}
+    only_signing = frozenset(key for _, key in retiring) - keys
+    keys |= only_signing
+    # A successor comes before a predecessor that a wallet still keeps, since both may have one name.
+    members = [member for key, member in (dict(current.members) | ever).items() if key in keys]
+    nodes = {**current.nodes.present, **history.nodes, **current.nodes.present}
+    plain = with_members(history.first, members, (node for key, node in nodes.items() if key in keys))
+    outside = frozenset((wallet_id, key) for wallet_id, inside in counted.items() for key in keys - inside)
     return LaterRoster(
         plain.version,
         plain.network,
@@ -164,14 +185,33 @@ def effective_roster(
         first=history.first,
         viewers=tuple(Reachable(m.name, m.identity, m.transport) for m in members if m.kind == "viewer"),
         former=tuple(nodes.get(key) or _former(ever[key]) for key in sorted(history.removed)),
-        excluded=frozenset(
-            (wallet_id, key) for wallet_id, inside in counted.items() for key in keys - inside
-        ),
+        excluded=outside - retiring,
         leaving=tuple(node for node in _leaving(history) if node.identity not in keys),
-        shares=tuple(epoch.holders for epoch in shares if epoch.parent is not None),
-        newest_shares=tuple(chain.current.holders for chain in following if chain.current.parent),
-        final_shares=tuple(chain.final.holders for chain in following if chain.final.parent),
+        retiring=retiring,
+        only_signing=only_signing,
     )
+
+
+def _retiring(history: History, first: Charter) -> set[bytes]:
+    """Return the holders that were replaced while they work, and whose successors have no share of this wallet yet."""
+    chain = chain_of(history, first)
+    if chain is None or (target := history.current.targets.get(chain.origin.key_id)) is None:
+        return set()
+    seat_of = history.current.nodes.last_in_seat
+    retiring = {
+        key for key in chain.current.target.holders if key in target.exits and seat_of(key) in target.holders
+    }
+    # A node that has been out never comes back, whether by a rival or by a later change that names the wallet.
+    retiring.difference_update(*(shares.target.exits for shares in chain.epochs.values()))
+    for edits in (epoch.edits for epoch in history.epochs.values()):
+        is_named = any(wallet.origin == chain.origin for wallet in edits.wallets)
+        replaced = {new.replaces for new in edits.nodes if is_named}
+        retiring -= {
+            key
+            for key in edits.removed
+            if key not in replaced or Exit.in_edits(edits, key) is not Exit.RETIRED
+        }
+    return retiring
 
 
 def _handing_over(history: History, chain: ShareChain, reached: SharesKept) -> set[bytes]:

@@ -176,6 +176,11 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return ()
 
     @property
+    def only_signing(self) -> frozenset[bytes]:
+        """The retiring nodes that no wallet keeps for another reason. They have no vote on changes of members."""
+        return frozenset()
+
+    @property
     def shares(self) -> tuple[Holders, ...]:
         """The holders of each wallet that has been reshared."""
         return ()
@@ -209,6 +214,10 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
         return bool(self.role_of(identity))
+
+    def retiring_from(self, wallet_id: bytes) -> frozenset[bytes]:
+        """Return the replaced nodes that sign until this wallet's new shares count, or any's if the id is zeros."""
+        return frozenset()
 
     def has_left(self, identity: bytes) -> bool:
         """Return True if a party was removed, and no wallet of this device still keeps it."""
@@ -268,6 +277,7 @@ class LaterRoster(Roster, frozen=True):
     """The roster that one device obeys after roster links (`cluster.protocol.members.effective`).
 
     `excluded` has a (wallet id, identity key) for each party that is listed, but is no member for that wallet.
+    `retiring` has such a pair for each replaced node that still signs.
     """
 
     first: Roster
@@ -278,6 +288,12 @@ class LaterRoster(Roster, frozen=True):
     shares: tuple[Holders, ...] = ()
     newest_shares: tuple[Holders, ...] = ()
     final_shares: tuple[Holders, ...] = ()
+    retiring: frozenset[tuple[bytes, bytes]] = frozenset()
+    only_signing: frozenset[bytes] = frozenset()
+
+    def retiring_from(self, wallet_id: bytes) -> frozenset[bytes]:
+        """Return the replaced nodes that sign until this wallet's new shares count, or any's if the id is zeros."""
+        return frozenset(key for wallet, key in self.retiring if wallet_id in {wallet, NO_ID})
 
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""

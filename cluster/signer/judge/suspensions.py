@@ -41,5 +41,6 @@ class Suspensions:
         return SUSPENDED if identity in self.keys else ""
 
     def counted(self, identities: Iterable[bytes], wallet_id: bytes = NO_WALLET) -> frozenset[bytes]:
-        """Return those of the parties whose approvals count in a wallet."""
-        return frozenset(identity for identity in identities if not self.fault(identity, wallet_id))
+        """Return the parties whose consents count in a wallet. A retiring node's have passed to its successor."""
+        members = frozenset(identity for identity in identities if not self.fault(identity, wallet_id))
+        return members - self._roster.retiring_from(wallet_id)

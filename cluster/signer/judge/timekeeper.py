@@ -14,7 +14,7 @@ from cluster.protocol.records.clocks import (
 )
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.members import NodeJoined, SeatTaken
 from cluster.protocol.records.sources import UnrequestedSpend
 from policy.budget.clock import NO_HOUR, SLACK_MS, ClockReading, Hour, PolicyClock
 from policy.budget.elapsed import Correction, Corrections, Moment
@@ -41,7 +41,7 @@ class Timekeeper:
 
     def _apply_to_clock(self, entry: Body) -> None:
         match entry:
-            case NodeJoined():
+            case NodeJoined() | SeatTaken():
                 self._apply_to_clock(RecoveredRecord(entry.at_ms, confirmed=False))
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 # An unconfirmed time comes from the wall clock, which may be years off in either direction.

@@ -78,6 +78,7 @@ def _silences(change: Change, outlook: Outlook, delay: Delay, age_ms: int) -> It
         if (
             node == board.me
             or node in edits.removed
+            or not board.may_vote(node)
             or has_reported
             or (is_spare and node not in outlook.heard)
         ):

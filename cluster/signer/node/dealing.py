@@ -24,7 +24,7 @@ from cluster.protocol.members.statements import ACKNOWLEDGEMENT, Edits
 from cluster.protocol.members.targets import Target
 from cluster.protocol.messages.codec import Identity, decode
 from cluster.protocol.records.journal import UsedRecord, WalletComplete, WalletCreationTime, WalletRecord
-from cluster.protocol.records.members import LinkRecord, ShareCertified, ShareDealt
+from cluster.protocol.records.members import LinkRecord, SeatTaken, ShareCertified, ShareDealt
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
@@ -352,6 +352,15 @@ class DealingHandler:
             UsedRecord(at_ms, *found.next_indexes),
         ):
             turn.store(entry, origin.wallet_id)
+        before = (epoch.parent or epoch).target.holders
+        retired = set(before).intersection(self._retired())
+        if self._me in map(self._board.history.current.nodes.last_in_seat, retired):
+            turn.store(SeatTaken(at_ms))
+
+    def _retired(self) -> Iterator[bytes]:
+        """Yield the nodes that any link has retired. They may have signed on, even if they were called lost later."""
+        for edits in (epoch.edits for epoch in self._board.history.epochs.values()):
+            yield from (key for key in edits.removed if Exit.in_edits(edits, key) is Exit.RETIRED)
 
     def _acknowledge(self, chain: ShareChain, turn: Turn) -> None:
         epoch = chain.current

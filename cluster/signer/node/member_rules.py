@@ -107,7 +107,8 @@ def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_
     votes, edits = board.votes(change.id), change.body.edits
     for node in board.roster.nodes:
         is_spare = node.identity in edits.spares and node.identity not in trust.online
-        if node.identity == board.me or is_spare or node.identity in edits.removed:
+        is_leaving = node.identity in edits.removed or not board.may_vote(node.identity)
+        if node.identity == board.me or is_spare or is_leaving:
             continue
         vote = votes.get(node.identity)
         if vote is None:

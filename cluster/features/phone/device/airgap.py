@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
 from cluster.features.airgap.device.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
-from cluster.features.airgap.device.errors import bundle_error, names
+from cluster.features.airgap.device.errors import bundle_error, names, signer_names
 from cluster.features.airgap.device.round_trip import VerifiedBundle, rejecting_bad_messages
 from cluster.features.airgap.encodings.collector import Collector
 from cluster.features.airgap.encodings.limits import TooManyFrames
@@ -65,11 +65,12 @@ class Carrying:
 
         Return {} on success, or {"which": [names]} if the user must first choose among several signers.
         """
-        nodes = tuple(node.identity for node in self._roster.nodes if node.name == to)
+        named = signer_names(self._roster)
+        nodes = tuple(key for key, name in named.items() if name == to)
         reply = await self._ask(BundleAsk(nodes, request))
         if reply.outcome is Outcome.WHICH_NODE:
             others = set(reply.nodes) - {self._node.identity.public}
-            return {"which": [node.name for node in self._roster.nodes if node.identity in others]}
+            return {"which": [name for key, name in named.items() if key in others]}
         if reply.outcome is Outcome.FINAL:
             raise UsageError(
                 "the online devices have just signed this request, so no round trip is needed",

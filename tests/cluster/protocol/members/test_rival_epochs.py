@@ -198,7 +198,10 @@ def test_a_rival_that_is_not_proven_final_raises_no_alarm(forked):
         [replace(fork, signatures=fork.signatures[:1]), last],
         [fork, replace(last, acknowledgements=tuple(others))],
         [fork, replace(last, acknowledgements=(first,) * 3)],
-        [fork, replace(last, acknowledgements=(replace(first, signature=altered(first.signature, 0)), *others))],
+        [
+            fork,
+            replace(last, acknowledgements=(replace(first, signature=altered(first.signature, 0)), *others)),
+        ],
     ):
         forked.forger.deliver("node0", links)
     assert not shown(forked).split

@@ -61,7 +61,7 @@ def test_a_retiring_node_cannot_overwrite_the_parcel_of_its_successor(tmp_path):
     world.vote(world.propose_members("node0", edits), "node1", "node2")
     world.wait(3 * 86_400_000)
     roster, parcels = world.coordinator.roster, PhoneBackups(tmp_path)
-    assert [node.identity for node in roster.leaving] == [world.key("node1")]
+    assert roster.only_signing == {world.key("node1")}
     parcels.keep("node1", b"old")
     parcels.drop_removed(roster)
     assert not parcels.tickets()

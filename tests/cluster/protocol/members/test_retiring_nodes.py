@@ -1,0 +1,148 @@
+"""A node that is replaced while it works signs until the new shares count, and is asked last."""
+
+from functools import partial
+
+import pytest
+from msgspec.structs import replace
+from worlds.controlled import shown
+from worlds.forging import Forger
+from worlds.members import DAY_MS, HOUR_MS
+from worlds.nodes import OPEN, started
+from worlds.spends import STRANGER, payment
+from worlds.wire import honest
+
+from assent._device.members.reviewing import suspendable
+from cluster.coordinator.presence import Presence
+from cluster.protocol.members.exchange import everything
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.kinds import Kind
+from cluster.signer.node.owner_commands import ClockConfirmed
+
+
+def stalled(way=Exit.RETIRED, policy=OPEN):
+    """Return a 2-of-3 in which node0 has been replaced by a node that has not started."""
+    world = started(policy=policy)
+    edits = world.node_edits("node1", world.new_node("new", replaces="node0"), node0=way)
+    world.vote(world.propose_members("node1", edits), "node2")
+    world.wait(15 * DAY_MS)
+    assert world.epochs("node1", "node2") == {2}
+    return world
+
+
+def start_without_share(world, policy, monkeypatch):
+    """Start the successor, and keep the dealers' contributions from it."""
+    monkeypatch.setattr("worlds.members.everything", partial(everything, with_statements=False))
+    world.hook = lambda message: [] if message.kind is Kind.MEMBERS else [message]
+    world.admit_node("new", policy)
+
+
+def force(world, edits, parent):
+    forger = Forger(world, ["node1", "node2"])
+    link = forger.link(forger.proposal("node2", edits), parent)
+    known = len(world.board("node1").history.links)
+    forger.deliver("node1", [replace(link, acknowledgements=())])
+    assert len(world.board("node1").history.links) == known + 1
+
+
+def is_out(world):
+    return not world.node("node1").roster.counts_in(world.key("node0"), world.wallet.wallet_id)
+
+
+def test_a_retiring_node_signs_only_when_the_others_are_too_few():
+    world = stalled()
+    assert world.signers(world.wallet) == {"node1", "node2"}
+    assert world.signers(world.wallet, "node2") == {"node0", "node1"}
+    assert world.signers(world.wallet) == {"node1", "node2"}
+
+
+def test_a_retiring_node_signs_while_its_successor_runs_without_a_share(monkeypatch):
+    world = stalled()
+    start_without_share(world, OPEN, monkeypatch)
+    world.stop("node2")
+    assert world.signers(world.wallet) == {"node0", "node1"}
+    assert not any(record.kind == "complaint" for seat in world.seats.values() for record in seat.disk)
+
+
+def test_a_retiring_node_cannot_stay_by_withholding_its_acknowledgement():
+    world = stalled()
+    world.stop("node0")
+    world.admit_node("new", OPEN)
+    world.settle(12_000)
+    assert not world.is_final("node1", world.wallet)
+    assert is_out(world)
+
+
+@pytest.mark.parametrize("why", ["suspended", "older node1", "older node0"])
+def test_a_refused_retiring_node_neither_signs_nor_uses_up_the_request(why, monkeypatch):
+    world = stalled()
+    if why == "suspended":
+        assert suspendable(shown(world, "node1"), ["node0"])[0].identity == world.key("node0").hex()
+        world.suspend("node0", "node1")
+    else:
+        monkeypatch.setattr(Presence, "revision", lambda _, who: 9 if who == world.key(why[-5:]) else 10)
+    wallet = world.current(world.wallet)
+    world.stop("node2")
+    orders = []
+    world.hook = lambda message: orders.append(message.kind is Kind.ORDER) or [message]
+    view = world.request(wallet, payment(wallet, script=STRANGER))
+    assert not world.run(lambda: view.final is not None, ms=40_000)
+    assert sum(orders) == (2 if why == "suspended" else 0)
+    world.restart("node2")
+    assert world.run(lambda: view.final is not None, ms=40_000)
+
+
+@pytest.mark.parametrize("way", [Exit.RENEWED, Exit.LOST, Exit.STOLEN])
+def test_a_node_that_does_not_retire_is_out_at_once(way):
+    assert is_out(stalled(way))
+
+
+@pytest.mark.parametrize("by_rival", [False, True])
+@pytest.mark.parametrize("way", [Exit.LOST, Exit.STOLEN])
+def test_a_retiring_node_that_any_link_calls_lost_or_stolen_is_out(way, by_rival):
+    world = stalled()
+    replaced = world.board("node1").history.current
+    force(world, world.edits(world.newcomer("till", "viewer")), replaced)
+    assert not is_out(world)
+    parent = replaced.parent if by_rival else world.board("node1").history.current
+    force(world, world.node_edits("node1", node0=way), parent)
+    assert world.board("node1").history.current.follows(replaced)
+    assert is_out(world)
+
+
+def test_a_node_without_a_successor_is_out_at_once():
+    world = started()
+    force(world, world.node_edits("node1", node0=Exit.RETIRED), world.board("node1").history.current)
+    assert is_out(world)
+
+
+def test_a_later_resharing_does_not_bring_a_retired_node_back():
+    world = started()
+    edits = world.node_edits("node1", world.new_node("new", replaces="node0"), node0=Exit.RETIRED)
+    force(world, replace(edits, wallets=()), world.board("node1").history.current)
+    force(world, world.node_edits("node1"), world.board("node1").history.current)
+    assert is_out(world)
+
+
+def test_a_retiring_node_gives_no_consent_and_delays_no_change():
+    world = stalled()
+    assert not world.node("node1").judge.suspensions.counted([world.key("node0")], world.wallet.wallet_id)
+    world.stop("node0")
+    edits = world.edits(world.newcomer("ann", "person", roles=("treasurer",)), spares=["new"])
+    world.vote(world.propose_members("node1", edits), "node2")
+    world.wait(49 * HOUR_MS)
+    assert world.epochs("node1") == {3}
+
+
+def test_a_successor_does_not_spend_again_what_the_retiring_node_has_just_spent(monkeypatch):
+    policy = OPEN.replace("velocity: unlimited", "velocity: [{window: 2d, count: 2}]")
+    world = stalled(policy=policy)
+    start_without_share(world, policy, monkeypatch)
+    world.answer("new", ClockConfirmed())
+    world.wait(3 * DAY_MS)
+    assert world.signers(world.wallet, "node2") == {"node0", "node1"}
+    world.hook = honest
+    world.settle(30_000)
+    assert world.is_final("new", world.wallet)
+    assert world.signers(world.wallet, "node1") is None
+    world.wait(3 * DAY_MS)
+    assert world.signers(world.wallet, "node1") == {"new", "node2"}
