@@ -167,8 +167,8 @@ def test_a_sleeper_that_wakes_with_an_expired_htlc_vouches_again(cluster):
     cluster.peer.release()
     assert cluster.settle_orders(order)[0].preimage
     cluster.wait(lambda: not live_htlcs(cluster.channel))
+    cluster.start(sleeper)  # it would hold back the exit for an expiry that it has missed
     cluster.mine(htlc.expiry + GRACE_BLOCKS - cluster.blocks.tip)
-    cluster.start(sleeper)
     ask = ChannelPayload(encode(Orders((AskExit(cluster.channel_id),))))
     cluster.tell(sleeper, Kind.CHANNEL_ORDERS, ask, wallet_id=cluster.wallet.wallet_id, session_id=fresh())
     assert cluster.member(sleeper).membership.promises.opened
