@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+CATCHING_UP = "a coordinator's news of whether anybody has refused it while this node was off or disconnected"
+"""What a change waits for if its time is over and its node has not caught up."""
+
 
 class Act(Struct, frozen=True):
     """Something that a person must do. `who` is a node's name, or for `consent` the approvals that are missing.

@@ -31,6 +31,10 @@ _WORDS = {
     "ask": "look on {who} for its date, which releases before 0.14 do not report",
     "receive": "have {who} on once the change is signed, so that it receives its new share "
     "(on a phone, open the app; if it is air-gapped, take it a bundle)",
+    "catch-up": "keep {who} connected to a coordinator, for 10 minutes at most, until it knows whether anybody "
+    "has refused this",
+    "connect-or-run": "connect {who} to a coordinator, which knows whether anybody has refused this; "
+    "without one, keep it on for {wait} more",
     "consent": "get the missing approval ({who})",
     "too-few": "recover a lost node or end a suspension, because too few nodes can sign this",
 }

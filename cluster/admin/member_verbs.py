@@ -6,19 +6,23 @@ from collections.abc import Callable
 from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.admin import member_requests as requests
-from cluster.admin.member_replies import MembersProposal, MembersShown
+from cluster.admin.end_replies import CATCHING_UP
+from cluster.admin.member_replies import MemberChange, MembersProposal, MembersShown
 from cluster.admin.member_views import AtNode, members_shown
+from cluster.admin.policy_ends import catch_up_end
 from cluster.admin.requests import Request
 from cluster.errors import UsageError
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.members.statements import Answer, Edits, NodeEdits
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.offline import LATEST_MS
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.origin import Origin, origin_of
 from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.members import Standing
 from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import (
     EpochAcknowledged,
@@ -50,7 +54,18 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
         dealing.book,
         countdowns,
     )
-    return members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
+    shown = members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
+    changes = (_with_catching_up(it, standings.get(bytes.fromhex(it.id)), node) for it in shown.changes)
+    return replace(shown, changes=tuple(changes))
+
+
+def _with_catching_up(change: MemberChange, standing: Standing | None, node: Node) -> MemberChange:
+    """Say so if this node would sign a change now, but may have missed a refusal."""
+    if standing is None or not standing.is_behind or standing.answer is not Answer.YES or standing.void:
+        return change
+    return replace(
+        change, waits_for=(*change.waits_for, CATCHING_UP), end=catch_up_end(node, standing.delay.ms)
+    )
 
 
 def origins_at(node: Node) -> list[Origin]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from cluster.admin.end_replies import CATCHING_UP
 from cluster.admin.facts import no_wallet
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.admin.policy_ends import policy_end
@@ -161,6 +162,8 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         missing.append(
             f"{remaining_of(standing.wait_ms, cooldown_ms)} of the cooldown of {duration(cooldown_ms)}"
         )
+    elif not standing.may_ripen and not missing:
+        missing.append(CATCHING_UP)
     is_asked = handler.asks_again and standing.ripe
     if is_asked:
         missing.append(f"your approval: the cooldown is over, according to {handler.age_source(pending)}")

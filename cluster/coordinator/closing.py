@@ -70,6 +70,11 @@ class ClosingHandler:
         closing = self._by_client.get(request.header.sender, {}).get(request.header.request_id)
         return closing is not None and closing.proof.close is not None
 
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if a node has yet to confirm that a client has withdrawn a request."""
+        closings = (closing for of_client in self._by_client.values() for closing in of_client.values())
+        return any(closing.proof.close and node not in closing.confirmed for closing in closings)
+
     def observe(self, message: Message) -> None:
         """Note from a node's message that it is online, or that it still has a closed request open."""
         if message.header.kind is Kind.HELLO:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 
 from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
+from cluster.coordinator.catch_up import CatchUpHandler
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
@@ -59,6 +60,7 @@ from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
     KEYGEN_KINDS,
     KINDS,
+    NO_ID,
     OPTIONAL_KINDS,
     PROTOCOL_VERSION,
     Cosigned,
@@ -111,7 +113,7 @@ class Coordinator:
         self.air_gapped = self.presence.air_gapped
         """The nodes that are known to answer by files, and so take days."""
         mailbox = Mailbox()
-        self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)
+        self.policies = PolicyForwarder(roster, mailbox, self.presence)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.running_freezes = FreezeKeeper(roster, self.members)
         self.heads = HeadForwarder(roster)
@@ -150,12 +152,29 @@ class Coordinator:
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self.parts.add(self.refusals)
         self.parts.add(self.rejections)
+        self._catch_up = CatchUpHandler(self.presence, self._backlogs(), self._resend)
         self._route()
         self.parts.load_needed()
         for record, head in records.standing():
             with replaying(record, head.height - 1):
                 self._apply(read(record), record.wallet_id)
                 self.head = head
+
+    def _backlogs(self) -> tuple[Callable[[bytes], bool], ...]:
+        """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
+        return (
+            self.policies.has_backlog,
+            self.payees.has_backlog,
+            self.people.has_backlog,
+            self.refusals.has_backlog,
+            self._closing.has_backlog,
+            self.running_freezes.has_backlog,
+            lambda node: not self.members.is_level(node),
+        )
+
+    def _resend(self, node: bytes, turn: Turn) -> None:
+        self.policies.remind(node, turn)
+        self.people.reconnected(node)
 
     def _route(self) -> None:
         """Give each kind of message that the core reads its handler."""
@@ -272,6 +291,7 @@ class Coordinator:
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._message_signer, apply=self._apply)
+        self._catch_up.see_clock(now)
         self.signing.read(turn)
         return turn
 
@@ -295,6 +315,8 @@ class Coordinator:
         self._lies.tick(turn)
         self.running_freezes.tick(turn)
         self.members.send(turn, self._older_nodes)
+        for node, query_id in self._catch_up.answers(turn.now.monotonic_ms):
+            turn.send(Kind.HELLO, node, self._own_hello(turn), request_id=query_id, session_id=REVISION)
         return (
             dealers_due,
             self.keygen.tick(turn),
@@ -344,14 +366,14 @@ class Coordinator:
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
-            self.refusals.show_to(sender)
-            self.running_freezes.greeted(sender)
         elif was_away and role == "node":
             self.signing.reconnected(sender, turn, was_offline=was_offline)
             self.people.reconnected(sender)
             self.keygen.reconnected(sender)
         if (started or was_away) and role == "node":
             self.policies.greeted(sender, turn)
+            self.refusals.show_to(sender)
+            self.running_freezes.greeted(sender)
         self.presence.receive_clock(opened, turn.now.wall_ms)
         self._closing.observe(opened)
         self.dispatch(opened, turn)
@@ -415,7 +437,8 @@ class Coordinator:
         mismatch = self.presence.greeted(sender, hello)
         self.signing.heard(sender)
         self.presence.note_revision(message.header)
-        turn.send(Kind.HELLO, sender, self._own_hello(turn), session_id=REVISION)
+        query_id = self._catch_up.greeted(message.header, turn) if self.roster.node(sender) else NO_ID
+        turn.send(Kind.HELLO, sender, self._own_hello(turn), request_id=query_id, session_id=REVISION)
         self.keygen.receive_stages(sender, hello.wallets, turn)
         if mismatch:
             raise BadMessage("version-mismatch", mismatch)

@@ -55,6 +55,13 @@ class PayeeForwarder(Part):
                 dues.append(self.sync.link(node, self._presence.boot_id(node)).send(node, offered, turn))
         return min((due for due in dues if due is not None), default=None)
 
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if the present run of a node has yet to read a dossier."""
+        if not self._dossiers:
+            return False
+        self.sync.link(node, self._presence.boot_id(node))
+        return not self.sync.is_level(node)
+
     def brief(self, node: bytes, carrier: bytes, turn: Turn) -> None:
         """Send an air-gapped signer the proposals that concern it, if the exporting device can read its answer.
 

@@ -285,6 +285,19 @@ class PeopleHandler:
                 reply.backoffs.pop(node, None)
         self._checked_at_ms = None
 
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if a node has yet to confirm an approver's rejection of an open request."""
+        for request_id, replies in self._replies.items():
+            job = self._jobs.whole.get(request_id)
+            if job is None or job.state != State.OPEN or node not in job.nodes:
+                continue
+            if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
+                continue  # the node did not take this request
+            counted = (mail for who, mail in replies.items() if self._roster.counts_in(who, job.wallet_id))
+            if any(not _body(mail).yes and node not in mail.receipts for mail in counted):
+                return True
+        return False
+
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
         """Send an air-gapped signer a request, all approvers' replies to it, and other nodes' objections."""
         self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)

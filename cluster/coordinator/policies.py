@@ -1,21 +1,23 @@
 """Relays signed policy change announcements and consents, and lists the changes for approvers.
 
-The coordinator keeps the latest unexpired announcement per node and wallet, with the approvers' replies. Each node
+The coordinator keeps the latest announcement per node and wallet, with the approvers' replies. Each node
 is limited to `MAX_ANNOUNCED` changes and `MAX_KEPT_BYTES`, so a flood evicts only that node's own older
-announcements. A phone and an air-gapped signer are rarely connected, and never to each other, so announcements,
-vetoes and ends are stored on disk until they come.
+announcements. A cooldown runs on while its node is off, so a change is listed until it ends, and announcements,
+vetoes and ends are stored on disk.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.policy_outcomes import OUTCOME_KEPT_MS, Outcomes
+from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of, stored_message
+from cluster.protocol.messages.hello import CATCH_UP_REVISION
 from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
@@ -28,15 +30,15 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
 )
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
-from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
-from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
+from cluster.protocol.messages.states import ChangeState, StatusState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import Terms, terms_of
 from cluster.protocol.roster.roster import Roster
 
 RETENTION_MS = 15 * 60_000
-"""How long an online node's announcement is listed for approvers. The node repeats it three times in this period."""
+"""How long a change that has ended is still listed for approvers."""
 
 MAX_KEPT_BYTES = 1024 * 1024
 """The total size of announcements kept per node. It fits two announcements of the maximum size."""
@@ -57,17 +59,17 @@ class _Announced:
     terms: Terms
     letter: Message
     until_ms: int
-    listed_until_ms: int
     ended: Message | None = None
     written_at_ms: int | None = None
+    ended_at_ms: int = 0
 
 
 class PolicyForwarder:
     """Relays a node's planned policy change to the other nodes and approvers, and returns their consents or vetoes."""
 
-    def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
-        """Create an empty forwarder. `offline` holds the identity keys of the air-gapped signers."""
-        self._offline = offline
+    def __init__(self, roster: Roster, mailbox: Mailbox, presence: Presence) -> None:
+        self._presence = presence
+        self._offline = presence.air_gapped
         self._roster = roster
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._announced: dict[bytes, list[_Announced]] = {}
@@ -97,10 +99,12 @@ class PolicyForwarder:
                 self._announced[announced.terms.node].remove(announced)
             self._vetoes = {key: veto for key, veto in self._vetoes.items() if key[1] != entry.change_id}
 
-    @staticmethod
-    def needs(entry: Body, wall_ms: int) -> bool:
+    def needs(self, entry: Body, wall_ms: int) -> bool:
         """Return True if this record must be replayed at start-up. Only expired policy change notices need not be."""
         if not isinstance(entry, ChangeAnnounced):
+            return True
+        kept = self._announced.get(header_of(entry.letter.letter).sender, ())
+        if any(announced.written_at_ms == entry.at_ms and not announced.ended for announced in kept):
             return True
         return entry.at_ms + (OUTCOME_KEPT_MS if _is_end(entry) else ROUND_TRIP_MS) >= wall_ms
 
@@ -146,6 +150,21 @@ class PolicyForwarder:
         for message in dict.fromkeys((*vetoes, *self._news(node, turn.now.wall_ms, OUTCOME_KEPT_MS))):
             self._relay(message, node, turn)
 
+    def remind(self, node: bytes, turn: Turn) -> None:
+        """Send a node that is catching up the vetoes of its changes, and its own ends in case it was restored."""
+        vetoes = (veto for (target, _, _), veto in self._vetoes.items() if target == node)
+        ends = self._outcomes.since(node, turn.now.wall_ms - OUTCOME_KEPT_MS)
+        for message in (*vetoes, *filter(_is_given_up, ends)):
+            self._relay(message, node, turn)
+
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if a node has yet to end a change that somebody has vetoed."""
+        pending = {announced.terms.id for announced in self._announced.get(node, ()) if not announced.ended}
+        return any(
+            target == node and change_id in pending and not self._roster.has_left(who)
+            for target, change_id, who in self._vetoes
+        )
+
     def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
         for node in (node for node in self._nodes if node != reader):
             yield from self._outcomes.since(node, wall_ms - ends_within_ms)
@@ -167,12 +186,12 @@ class PolicyForwarder:
         self._forget_old(turn)
         if message.body.want == "changes":
             entries = (entry for kept in self._announced.values() for entry in kept)
-            listed = (entry.terms for entry in entries if self._is_listed(entry, turn.now))
+            listed = (entry.terms for entry in entries if self._is_listed(entry, person, turn.now))
             changes = tuple(OpenChange(terms.id, terms.node, terms.wallet_id) for terms in listed)
             turn.send(Kind.CHANGE_LIST, person, ChangeList(changes))
         elif message.body.want == "change":
             announced = self._find(change_id)
-            if announced is None or not self._is_listed(announced, turn.now):
+            if announced is None or not self._is_listed(announced, person, turn.now):
                 unknown = Status(StatusState.REJECTED, ("change-unknown",), ())
                 turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
@@ -181,9 +200,13 @@ class PolicyForwarder:
             return False
         return True
 
-    def _is_listed(self, announced: _Announced, now: Now) -> bool:
+    def _is_listed(self, announced: _Announced, person: bytes, now: Now) -> bool:
         node = announced.terms.node
-        return node in self._nodes and (node in self._offline or announced.listed_until_ms >= now.wall_ms)
+        is_readable = (
+            announced.until_ms >= now.wall_ms or self._presence.revision(person) >= CATCH_UP_REVISION
+        )
+        is_recent = node in self._offline or announced.ended_at_ms + RETENTION_MS >= now.wall_ms
+        return node in self._nodes and is_readable and (announced.ended is None or is_recent)
 
     def _show(self, announced: _Announced, person: bytes, turn: Turn) -> None:
         # Send the announcement last, so that whoever has it also has the rest.
@@ -205,7 +228,7 @@ class PolicyForwarder:
             for announced in kept
             if announced.ended is None
             and announced.until_ms >= now.wall_ms
-            and self._is_listed(announced, now)
+            and announced.terms.node in self._nodes
         }
 
     # Stored announcements.
@@ -233,7 +256,7 @@ class PolicyForwarder:
         until_ms = min(header.expires_at_ms, at_ms + ROUND_TRIP_MS)
         old = self._find(terms.id)
         ended = self._outcomes.find(terms.node, terms.id) if old is None else old.ended
-        new = _Announced(terms, message, until_ms, min(until_ms, at_ms + RETENTION_MS), ended)
+        new = _Announced(terms, message, until_ms, ended, ended_at_ms=at_ms)
         new.written_at_ms = at_ms if is_written else None if old is None else old.written_at_ms
         kept = self._announced.get(header.sender, [])
         kept = [*(other for other in kept if other.terms.wallet_id != terms.wallet_id), new]
@@ -253,7 +276,7 @@ class PolicyForwarder:
         return self._mailbox.about(Kind.POLICY_CONSENT, announced.terms.id)
 
     def _store_reply(self, message: Message, turn: Turn) -> None:
-        """Keep an approver's latest reply to a policy change, or a node's veto, until its node is reachable."""
+        """Keep an approver's latest reply to a policy change, and store any veto, until its node is reachable."""
         body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
         announced = self._find(body.change_id)
@@ -266,9 +289,7 @@ class PolicyForwarder:
         ended = self._outcomes.find(body.node, body.change_id) if announced is None else announced.ended
         if body.yes or ended is not None or body.change_id in kept or len(kept) >= MAX_VETOES:
             return
-        if is_person:
-            is_stored = announced is not None and body.node in self._offline
-        elif announced is None or announced.written_at_ms is None:  # a change outlasts its announcement
+        if announced is None or announced.written_at_ms is None:  # a change outlasts its announcement
             is_stored = len(kept) < MAX_ANNOUNCED and self._admit_late(sender, turn.now.wall_ms)
         else:
             is_stored = True
@@ -277,7 +298,7 @@ class PolicyForwarder:
             turn.store(veto, NO_WALLET if announced is None else announced.terms.wallet_id)
 
     def _admit_late(self, sender: bytes, wall_ms: int) -> bool:
-        """Count a node's veto of a change that is not stored here. Return False beyond its daily limit."""
+        """Count a veto of a change that is not stored here. Return False beyond its daily limit."""
         today = [at_ms for at_ms in self._late_at_ms.get(sender, ()) if at_ms > wall_ms - _DAY_MS]
         self._late_at_ms[sender] = [*today, wall_ms][:MAX_A_DAY]
         return len(today) < MAX_A_DAY
@@ -306,6 +327,8 @@ class PolicyForwarder:
         people: list[bytes] = []
         if announced is not None and announced.terms.node == node:
             is_written |= announced.written_at_ms is not None and announced.ended is None
+            if announced.ended is None:
+                announced.ended_at_ms = turn.now.wall_ms
             announced.ended, people = announced.ended or message, list(self._replies(announced))
         self._outcomes.store(message, turn)
         if is_written:
@@ -332,7 +355,7 @@ class PolicyForwarder:
             live = (
                 announced
                 for announced in kept
-                if announced.until_ms >= turn.now.wall_ms
+                if announced.until_ms + (0 if announced.ended else CANCELLABLE_MS) >= turn.now.wall_ms
                 or (waits and self._replies(announced) and not announced.ended)
             )
             self._keep_only(node, list(live))
@@ -344,6 +367,10 @@ class PolicyForwarder:
 
 def _is_end(entry: ChangeAnnounced) -> bool:
     return header_of(entry.letter.letter).kind is Kind.POLICY_ENDED
+
+
+def _is_given_up(end: Message) -> bool:
+    return isinstance(end.body, PolicyEnded) and end.body.code != ChangeState.IN_FORCE
 
 
 def _size(announced: _Announced) -> int:

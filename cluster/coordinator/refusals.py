@@ -130,6 +130,10 @@ class RefusalKeeper(Part):
         if others:
             self._unsent[node] = sorted(others, key=lambda kept: -kept.record.at_ms)
 
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if refusals are scheduled for a node."""
+        return node in self._unsent
+
     def tick(self, turn: Turn) -> int | None:
         """Send the online nodes what is scheduled for them. Return the next wake-up time."""
         now_ms, presence = turn.now.monotonic_ms, self._presence

@@ -36,8 +36,12 @@ class FreezeKeeper:
             self._lists[node] = body, verified_freezes(body.freezes, self._roster)
 
     def greeted(self, node: bytes) -> None:
-        """Note that a node has started, perhaps without its records."""
+        """Note that a node has returned or started, perhaps without its records."""
         self._sent_ms.pop(node, None)
+
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if a node has not been sent the freezes since it started or returned."""
+        return bool(self._sent) and node not in self._sent_ms
 
     def running(self, wall_ms: int) -> tuple[SignedMessage, ...]:
         """Return the freezes that may still run, taking one of each node's in turn."""

@@ -24,7 +24,7 @@ from cluster.protocol.messages.kinds import (
     PolicyRelay,
     StatusQuery,
 )
-from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnswered
 from cluster.protocol.requests.approvals import PERSON_LIFE_MS, check_cluster, open_relayed
@@ -61,6 +61,8 @@ class ChangeView:
     ended: str = ""
     by: bytes = b""
     kept: bool = False
+    is_expired: bool = False
+    """True if the announcement has expired. The change can then be cancelled, but gets no new consent."""
 
     @property
     def state(self) -> str:
@@ -138,7 +140,11 @@ class PolicyChangeViews:
         """Return the replies that this approver may still give: any of `consent` and `cancel`."""
         if view.ended or view.answered is False:
             return []
-        may_consent = view.answered is None and may_send(view.reading.rule, self._roster, self._me, True)
+        may_consent = (
+            view.answered is None
+            and not view.is_expired
+            and may_send(view.reading.rule, self._roster, self._me, True)
+        )
         return ["consent"] * may_consent + ["cancel"] * may_send(
             view.reading.rule, self._roster, self._me, False
         )
@@ -160,6 +166,10 @@ class PolicyChangeViews:
         if not may_send(view.reading.rule, self._roster, self._me, yes):
             raise ValueError(
                 "the active policy of the node that announced this change does not allow you this reply"
+            )
+        if yes and view.is_expired and view.answered is None:
+            raise ValueError(
+                "the announcement has expired; switch its node on before you consent, or cancel it"
             )
         if view.answered != yes:
             if yes:
@@ -285,11 +295,12 @@ class PolicyChangeViews:
         known = self.views.get(terms.id)
         if known is not None:
             known.change, known.until_ms = message.body, max(known.until_ms, message.header.expires_at_ms)
+            known.is_expired = known.until_ms < now_ms
             return
         if (terms.id, terms.node) not in {(entry.change_id, entry.node) for entry in self._missing()}:
             raise BadMessage("change-id", "the announcement is not one that was requested")
         try:
-            if message.header.expires_at_ms < now_ms:
+            if message.header.expires_at_ms + CANCELLABLE_MS < now_ms:
                 raise BadMessage("change-expired", "the announcement has expired, or the clocks disagree")
             reading = self._readings.get(terms.id) or read_change(message.body, self._read)
         except BadMessage as bad:
@@ -298,7 +309,12 @@ class PolicyChangeViews:
         self._readings[terms.id] = reading
         answered = self._answers.get(terms.id)
         self.views[terms.id] = ChangeView(
-            terms, message.body, reading, message.header.expires_at_ms, answered
+            terms,
+            message.body,
+            reading,
+            message.header.expires_at_ms,
+            answered,
+            is_expired=message.header.expires_at_ms < now_ms,
         )
         self._update_view(terms.id)
 

@@ -199,6 +199,9 @@ def _owner(tier: Tier, ask: Ask, facts: Facts) -> Reason:
     return Reason(tags.ASK, tier.line, f"tier `{tier.name}` asks, and the owner approved", Outcome.APPROVE)
 
 
+NOT_CAUGHT_UP = "this node must first learn from its coordinators whether anybody has cancelled the spend"
+
+
 def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], int | None]:
     """Report whether the tier's delay is running, over, expired or cancelled. Also return its end time if running."""
     rejection = next(
@@ -236,4 +239,7 @@ def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], 
             starts = remaining(since_ms - now_ms)
             text = f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}, starting in {starts}"
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], until_ms
+    if not facts.may_ripen:
+        text = f"tier `{tier.name}`: the delay is over, but {NOT_CAUGHT_UP}"
+        return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], None
     return [Reason(tags.WAIT, tier.line, f"tier `{tier.name}`: the delay is over", Outcome.APPROVE)], None

@@ -203,6 +203,8 @@ class Facts(Struct, frozen=True, dict=True):
     """Those of this spend's payees that the wallet has paid through channels."""
     intent_paid_by: bytes | None = None
     """The spend id of the payment through channels that has used `intent`."""
+    may_ripen: bool = True
+    """False while the node may have missed a cancellation, so that neither `wait` nor `or_after` may end."""
     refusers: tuple[PersonSaid, ...] = ()
     """The approvers' recent rejections of other spends to a payee of this one."""
     assumed_tip: int | None = None

@@ -192,7 +192,7 @@ def apply_tier(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     """Check a matching tier's limits and apply its action."""
     broken = tuple(_misses(tier, tier.limits, "refuses", profile, facts))
     try:
-        decided = with_role_wait(decide(tier, profile, facts), tier, facts.age)
+        decided = with_role_wait(decide(tier, profile, facts), tier, facts)
     except Exception as error:
         decided = Decided((error_reason(tags.TIER, error, tier.line),))
     return (

@@ -7,18 +7,19 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from policy.judging import tags
-from policy.judging.deciding import Decided
-from policy.judging.facts import AgeFacts
+from policy.judging.deciding import NOT_CAUGHT_UP, Decided
+from policy.judging.facts import Facts
 from policy.profile.profile import Tier
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
 from policy.verdict import Outcome, Reason
 
 
-def with_role_wait(decided: Decided, tier: Tier, age: AgeFacts) -> Decided:
+def with_role_wait(decided: Decided, tier: Tier, facts: Facts) -> Decided:
     """Add the wait for a tier's roles to its result. `decided` must not demand these roles on its own account."""
     if tier.or_after_ms is None or tier.quorum is None:
         return decided
+    age = facts.age
     roles, named = tier.quorum.roles, " and ".join(tier.quorum.roles)
 
     def says(tag: str, text: str, outcome: Outcome = Outcome.APPROVE) -> Decided:
@@ -31,12 +32,13 @@ def with_role_wait(decided: Decided, tier: Tier, age: AgeFacts) -> Decided:
         text = f"{named} must sign, because {refusing[0]} once refused this spend"
         return replace(says(tags.QUORUM_ROLES, text), awaited_roles=roles)
     wait = RoleWait(roles, tier.or_after_ms, age.age_ms, age.is_reported)
-    is_over = not wait.left_ms and age.may_end
+    is_over = not wait.left_ms and age.may_end and facts.may_ripen
     waited = f"{elapsed(wait.age_ms)}{' (as reported)' if wait.is_reported else ''}"
     text = f"it has waited {waited} of {duration(wait.delay_ms)} for {named}"
     if is_over:
         return replace(says(tags.WAIT, f"{text}, so others may sign"), role_wait=wait)
-    still = says(tags.QUORUM_ROLES, f"{text}, who must still be among the signers")
+    why = "" if wait.left_ms else f", because {NOT_CAUGHT_UP}"
+    still = says(tags.QUORUM_ROLES, f"{text}, who must still be among the signers{why}")
     return replace(still, awaited_roles=roles, role_wait=wait)
 
 

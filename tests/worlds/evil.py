@@ -11,8 +11,10 @@ from worlds.world import START_MS, World
 
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.codec import Message, MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.hello import REVISION, Hello
 from cluster.protocol.messages.kinds import (
     NO_ID,
+    PROTOCOL_VERSION,
     Body,
     KeygenPropose,
     Kind,
@@ -26,6 +28,7 @@ from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.scheme_table import SCHEMES
 from cluster.signer.node.owner_commands import Answer
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
@@ -65,6 +68,14 @@ class EvilCoordinator:
             expires_at_ms=world.now.wall_ms + 60_000,
         )
         return self.hand_over(node, signed)
+
+    def claim_caught_up(self, node: str) -> None:
+        """Tell a node that it has missed no cancellation, so that only its own clock guards a delay."""
+        world = self.world
+        world.perform(node, world.node(node).tick(world.now, world.entropy()))
+        query_id = world.node(node).catch_up.query_for(world.seats["coord"].identity.public)
+        hello = Hello(PROTOCOL_VERSION, SCHEMES, NO_ID, 0, NO_ID, world.now.wall_ms, ())
+        self.tell(node, Kind.HELLO, hello, request_id=query_id, session_id=REVISION)
 
     def hand_over(self, node: str, signed: SignedMessage) -> list[Message]:
         """Deliver an already signed message and return the replies, without the unprompted kinds."""

@@ -11,6 +11,7 @@ from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import (
+    CATCHING_UP,
     delay_end_in,
     people_in,
     tallies_in,
@@ -72,6 +73,10 @@ def waits_for(still: StillNeeded | None, name: str, node: NodeView, request_id: 
     acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
     ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
     how = [carry_advice(request_id.hex())] if name in still.names("carry") else []
+    if CATCHING_UP in codes:
+        how.append(
+            f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
+        )
     return (*map(sentence, acts), *how, *([delay_text(ends_ms)] if ends_ms else []))
 
 

@@ -104,6 +104,11 @@ class PayeeSync:
             self.links[peer] = Link(boot_id)
         return self.links[peer]
 
+    def is_level(self, peer: bytes) -> bool:
+        """Return True unless this machine or a peer may hold a dossier that the other has not read."""
+        link, offered = self.links.get(peer), list(self.book.dossiers.values())[-MAX_LISTED:]
+        return not offered if link is None or link.holds is None else link.is_level(offered)
+
     def receive(
         self, message: Message, roster: Roster, turn: Turn, take: Callable[[list[Message]], None]
     ) -> None:

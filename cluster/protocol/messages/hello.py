@@ -25,7 +25,8 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 class Hello(Extensible, frozen=True):
     """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets.
 
-    The header's session id is the sender's revision, which says which newer kinds of message it reads.
+    The header's session id is the sender's revision, which says which newer kinds of message it reads. A node that
+    was away sets the request id, and a coordinator repeats it once that node has read all that it holds.
     """
 
     protocol: Count
@@ -42,6 +43,9 @@ RESTART_EVERY_MS = 1_000
 
 REVISION = (10).to_bytes(32, "big")
 """The session id in a Hello's header. Release 15 greets with revision 10."""
+
+CATCH_UP_REVISION = 10
+"""From this revision on, a coordinator says when a node has caught up, and an approver reads expired announcements."""
 
 OLDEST_REVISION = 9
 """The revision of release 14. A machine that greets with a lower one is refused."""

@@ -19,6 +19,9 @@ MAX_TEXT_BYTES = 256 * 1024
 MAX_CHANGE_BYTES = 500 * 1024
 """The size limit of all texts of one change together, since they travel in one message."""
 
+CANCELLABLE_MS = 90 * 86_400_000
+"""How long after its last announcement has expired an approver can still see and cancel a change."""
+
 MAX_ANNOUNCED = 8
 """The most announced policy changes per node that a coordinator keeps to show to approvers."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.kinds import Bytes16, Millis
+from cluster.protocol.messages.kinds import Bytes16, Bytes32, Millis
 from cluster.protocol.records.log import Body
 
 
@@ -60,3 +60,17 @@ class RecoveredRecord(Body, frozen=True):
     """
 
     confirmed: bool
+
+
+class CutOffRecord(Body, frozen=True):
+    """The node has run for `running_ms` since it last had all that a coordinator held. With 0, it has caught up."""
+
+    running_ms: Millis
+
+
+class PeersHeardRecord(Body, frozen=True):
+    """How long each peer had been silent at `policy_ms`. `sure` is True if peers had confirmed the clock then."""
+
+    policy_ms: Millis
+    sure: bool
+    silences: tuple[tuple[Bytes32, Millis], ...]

@@ -36,7 +36,9 @@ from cluster.protocol.records.clocks import (
     BootRecord,
     ClockCorrected,
     ClockRecord,
+    CutOffRecord,
     HourRecord,
+    PeersHeardRecord,
     RecoveredRecord,
     SpendsMoved,
 )
@@ -159,6 +161,8 @@ KINDS: dict[str, type[Body]] = {
     "clock": ClockRecord,
     "hour": HourRecord,
     "clock-corrected": ClockCorrected,
+    "cut-off": CutOffRecord,
+    "peers-heard": PeersHeardRecord,
     "charter": CharterRecord,
     "charter-answer": CharterAnswered,
     "keygen-started": KeygenStarted,

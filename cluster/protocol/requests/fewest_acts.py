@@ -19,7 +19,14 @@ from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.tails import AirGap
 from cluster.protocol.requests.approvals import conditions_of
-from cluster.protocol.requests.report_codes import NEEDS_OWNER, delay_end_in, people_in, tallies_in, wait_in
+from cluster.protocol.requests.report_codes import (
+    CATCHING_UP,
+    NEEDS_OWNER,
+    delay_end_in,
+    people_in,
+    tallies_in,
+    wait_in,
+)
 from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -183,6 +190,8 @@ def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay:
     if codes & {NEEDS_OWNER, ASK, ASK_NUMBER}:
         return "owner"
     if stance.decision is Decision.WAIT:
+        if CATCHING_UP in codes:
+            return "answer"
         return None if has_delay else "unknown"
     return None if says_whom else "owner"
 

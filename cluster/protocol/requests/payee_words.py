@@ -7,11 +7,15 @@ from collections.abc import Callable, Iterator
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import utc_date
 
 OWN_CHANGE = "own-change"
 """The code of a receipt if the proposal waits for the end of the owner's own policy change."""
+
+CUT_OFF = "cut-off"
+"""The code of a receipt if the cooldown runs once more, because the node reaches no coordinator."""
 
 ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
 """The codes of a phone or air-gapped signer that will ask its owner after the cooldown, and that does so now."""
@@ -121,8 +125,16 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
         )
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
+    if report.why in {CATCHING_UP, CUT_OFF}:
+        alone = (
+            f"; it reaches none, so keep it on until {date(report.due_ms)}" if report.why == CUT_OFF else ""
+        )
+        return (
+            f"the cooldown is over, but it must learn from a coordinator whether anybody has cancelled{alone}"
+        )
     when = f"on {date(report.due_ms)}" if report.due_ms else "after its cooldown"
-    when = "at once" if 0 < report.due_ms <= wall_ms else when
+    soon = "as soon as it has caught up with a coordinator" if report.why == ASKS_LATER else "at once"
+    when = soon if 0 < report.due_ms <= wall_ms else when
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
     act += "; it must be online to receive the latest consents" if dossier.unheard(report) else ""

@@ -14,10 +14,14 @@ import re
 from collections.abc import Iterable, Iterator
 
 from cluster.protocol.requests.precedents import PayeeRefused
+from policy.judging.deciding import NOT_CAUGHT_UP
 from policy.quorum import RoleWait
 from policy.verdict import Judgement, Outcome, Tally
 
 NEEDS_OWNER = "needs-owner"
+
+CATCHING_UP = "catching-up"
+"""Says that the time of a wait is over, but that the node may have missed a cancellation."""
 
 MAX_REFUSALS_TOLD = 4
 """The most earlier refusals in one verdict."""
@@ -29,7 +33,16 @@ _DELAY = re.compile(r"delay-until-([0-9]{1,10})")
 _REPEAT = re.compile(r"repeat-of-([0-9a-f]{8})")
 _REFUSED = re.compile(r"refused-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9]{1,16})-([0-9a-f]{16})")
 _OUTPUT = re.compile(r"output-([0-9]{1,4})")
-_REPORTS = (_REPEAT, _REFUSED, _OUTPUT, _AGE, _TALLY, _PERSON, _DELAY, re.compile(NEEDS_OWNER))
+_REPORTS = (
+    _REPEAT,
+    _REFUSED,
+    _OUTPUT,
+    _AGE,
+    _TALLY,
+    _PERSON,
+    _DELAY,
+    re.compile(f"{NEEDS_OWNER}|{CATCHING_UP}"),
+)
 
 
 def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
@@ -58,6 +71,8 @@ def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
     yield from map(person_code, judged.awaited_people)
     if judged.asks_owner and judged.outcome is Outcome.WAIT:  # a verdict that asks says so in its reasons
         yield NEEDS_OWNER
+    if any(reason.text.endswith(NOT_CAUGHT_UP) for reason in judged.reasons):
+        yield CATCHING_UP
     if delay_ends_ms is not None:
         yield f"delay-until-{-(-delay_ends_ms // 60_000) * 60}"
 

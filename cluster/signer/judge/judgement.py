@@ -99,6 +99,12 @@ class Judgement(Struct, frozen=True):
         """True if this node may sign, provided that the quorum meets `conditions`."""
         return self.decision is Decision.APPROVE
 
+    @property
+    def has_ripened(self) -> bool:
+        """True if this is an approval that no longer waits for any role. A lost connection does not undo that."""
+        wait = self.role_wait
+        return self.approves and (wait is None or not set(wait.roles).issubset(self.conditions.roles))
+
     def same_as(self, other: Judgement) -> bool:
         """Return True if both judgements have the same decision, codes and policy."""
         return (self.decision, self.codes, self.policy_digest) == (
@@ -167,6 +173,8 @@ class Replies(Struct, frozen=True):
     """The rejections of any request to a payee of this spend."""
     open_until_ms: int = 0
     """When the request expires, if the node has judged it before and it is still open."""
+    may_ripen: bool = True
+    """False while the node may have missed a reply, so that no delay may end."""
 
 
 NO_REPLIES = Replies()

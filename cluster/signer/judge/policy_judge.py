@@ -285,6 +285,7 @@ class PolicyJudge(Timekeeper):
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
             age=self._age(replies, now),
+            may_ripen=replies.may_ripen or _is_urgent(profile, subject),
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
             needs_grant=self._needs_grant(subject),
@@ -411,6 +412,13 @@ class PolicyJudge(Timekeeper):
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""
         self._books.add(record, wallet_id)
+
+
+def _is_urgent(profile: Profile | None, subject: Subject) -> bool:
+    """Return True for a rescue or a refund, which never wait for the node to catch up."""
+    spend = subject.spend
+    is_refund = spend.is_refund and not spend.outputs_to_others
+    return is_refund or (profile is not None and is_rescue(profile, spend))
 
 
 def _may_pass_later(profile: Profile, facts: Facts, replies: Replies, now: Now) -> bool:

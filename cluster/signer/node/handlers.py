@@ -31,7 +31,7 @@ from cluster.protocol.messages.offline import BundleReply
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.changes import ChangeListsProposed
 from cluster.protocol.records.channel_payments import BookingRecord
-from cluster.protocol.records.clocks import ClockRecord
+from cluster.protocol.records.clocks import ClockRecord, CutOffRecord
 from cluster.protocol.records.heads import PeerHeads
 from cluster.protocol.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord
 from cluster.protocol.records.log import NO_ANCHOR, Anchored, Head
@@ -61,6 +61,7 @@ from cluster.signer.node.running_freezes import FreezePasser
 from cluster.signer.node.signing import SigningHandler
 from cluster.signer.node.swaps import SwapHandler
 from cluster.signer.node.vault import Vault
+from cluster.signer.peers.catch_up import CatchUp
 from cluster.signer.peers.clocks import ClockHandler
 from cluster.signer.peers.heads import HeadHandler
 from cluster.signer.peers.heartbeats import BeatHandler
@@ -118,6 +119,7 @@ class Handlers:
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=_NEVER_EXPIRE)
         self.vault, self.judge = vault, judge
+        self.catch_up = CatchUp(boot_id, self._serving_coordinators)
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self.log = self.keygen.wallets, records
@@ -138,7 +140,7 @@ class Handlers:
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
-        self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets, self.clocks.ages)
+        self.policies = PolicyHandler(roster, self.me, judge, wallets, self.clocks.ages, self.catch_up)
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
         self._passer = FreezePasser(roster, self.freezes)
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
@@ -168,6 +170,8 @@ class Handlers:
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
         self.members.check, self.freezes.peers = self._check_change, self.beats.peers
+        self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
+        self.catch_up.is_level = self._is_level
         self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
@@ -197,6 +201,7 @@ class Handlers:
         running peer pass for a spare.
         """
         self.heads.take_over(previous.heads)
+        self.catch_up.take_over(previous.catch_up)
         for key, peer in self.beats.peers.items():
             if key in previous.beats.peers:
                 peer.fresh_ms = previous.beats.peers[key].fresh_ms
@@ -224,6 +229,15 @@ class Handlers:
         ):
             return True
         return coordinator in self._rescuers
+
+    def _serving_coordinators(self) -> list[bytes]:
+        return [key for key in self._coordinators if not self._is_rescue_only(key)]
+
+    def _is_level(self, coordinator: bytes) -> bool:
+        payees = self.policies.payees
+        return self.members.sync.is_level(coordinator) and (
+            payees is None or payees.sync.is_level(coordinator)
+        )
 
     def _route(self) -> None:
         """Give each kind of message that the core reads its handler."""
@@ -288,6 +302,8 @@ class Handlers:
                 return self.judge.swaps.needs(entry, wallet_id)
             case BookingRecord():
                 return self.judge.with_payments().needs(entry, wallet_id, self.signing.tickets.keeps)
+            case CutOffRecord():
+                return self.catch_up.needs(entry)
             case PeerHeads():
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):
@@ -324,6 +340,7 @@ class Handlers:
         self.policies.apply(entry, wallet_id)
         self.freezes.apply(entry, wallet_id)
         self.beats.apply(entry)
+        self.catch_up.apply(entry)
         self.heads.apply(entry)
         self.drills.apply(entry, wallet_id)
         self.chain.apply(entry)

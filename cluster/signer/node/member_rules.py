@@ -81,6 +81,14 @@ def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
     return not edits.resumed and not any(_is_named(party, edits, profiles) for party in parties)
 
 
+def changes_coordinators(edits: Edits, board: Board) -> bool:
+    """Return True if a change adds or removes a coordinator. No coordinator may be able to delay that."""
+    current = board.history.current
+    known = {**current.former, **current.members}
+    parties = (*edits.added, *(known[key] for key in edits.removed if key in known))
+    return any(party.kind == "coordinator" for party in parties)
+
+
 def _is_named(party: Member, edits: Edits, profiles: Collection[Profile]) -> bool:
     if party.kind != "client":
         return party.kind == "person"

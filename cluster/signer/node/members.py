@@ -29,6 +29,7 @@ from cluster.protocol.members.statements import (
 )
 from cluster.protocol.messages.codec import Identity
 from cluster.protocol.messages.members import WalletProof
+from cluster.protocol.records.clocks import PeersHeardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import (
     HoldersApproved,
@@ -46,7 +47,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.acknowledging import acknowledge_for_owner, acknowledge_if_safe
 from cluster.signer.node.countdowns import Outlook, forecast
 from cluster.signer.node.member_reports import MemberReports, next_report_ms
-from cluster.signer.node.member_rules import Delay, Trust, delay_of, strictest_rule
+from cluster.signer.node.member_rules import Delay, Trust, changes_coordinators, delay_of, strictest_rule
 from cluster.signer.node.owner_commands import (
     EpochAcknowledged,
     MemberCommand,
@@ -55,6 +56,7 @@ from cluster.signer.node.owner_commands import (
 )
 from cluster.signer.peers.ages import witnessed_age
 from cluster.signer.peers.heartbeats import BeatHandler
+from cluster.signer.peers.last_heard import LastHeard
 from policy.budget.elapsed import Moment
 from policy.profile.profile import Profile
 
@@ -68,6 +70,8 @@ class Standing:
     answer: Answer
     is_signed: bool
     void: str
+    is_behind: bool = False
+    """True if the delay has passed, but the node may have missed a refusal that would lengthen it."""
 
     @property
     def wait_ms(self) -> int:
@@ -95,6 +99,9 @@ class MemberHandler:
         """True on an air-gapped signer, whose votes leave in a file."""
         self.check: Callable[[Edits], None] = lambda edits: None
         """Raises ValueError for edits that this node's owner must not approve."""
+        self.may_ripen: Callable[[int], bool] = lambda wait_ms: False
+        """The node's `CatchUp.may_ripen`."""
+        self._last_heard = LastHeard(judge, beats.peers)
         self._identity = identity
         self._judge = judge
         self._beats = beats
@@ -110,6 +117,7 @@ class MemberHandler:
     def apply(self, entry: Body) -> None:
         """Update the board and this node's own part from a new or replayed record."""
         self.board.apply(entry)
+        self._last_heard.apply(entry)
         match entry:
             case ProposalSeen():
                 self._seen[entry.proposal_id] = entry
@@ -136,6 +144,8 @@ class MemberHandler:
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record about a proposal that has been replaced, and True for any other."""
+        if isinstance(entry, PeersHeardRecord):
+            return self._last_heard.needs(entry)
         if isinstance(entry, ProposalSeen | ProposalAnswered):
             is_newest = any(change.id == entry.proposal_id for change in self.board.proposals.values())
             return is_newest or bool(self.board.history.signers(entry.proposal_id))
@@ -167,7 +177,14 @@ class MemberHandler:
         answered = self._answers.get(change.id)
         answer = Answer.NONE if answered is None else Answer.YES if answered.yes else Answer.NO
         delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)
-        return Standing(age_ms, delay, answer, change.id in self._signed_ids, self._void(change))
+        is_signed = change.id in self._signed_ids
+        is_behind = (
+            delay.ms <= age_ms < delay.long_ms
+            and not is_signed
+            and not self.may_ripen(delay.ms)
+            and not changes_coordinators(change.body.edits, self.board)
+        )
+        return Standing(age_ms, delay, answer, is_signed, self._void(change), is_behind)
 
     def countdown(self, change: Change, standing: Standing, now: Now) -> Countdown:
         """Return this node's forecast for a proposal, without a serial number."""
@@ -218,9 +235,9 @@ class MemberHandler:
     def _heard(self, now: Now) -> dict[bytes, int]:
         """Return the peers that this node does not accept as spares, each with the time until it would."""
         # Hiding a node for the whole long delay, to pass it off as a spare, would gain a coordinator no time.
-        since_ms = now.monotonic_ms - strictest_rule(self._profiles()).contested_delay_ms
-        fresh = ((key, peer.fresh_ms) for key, peer in self._beats.peers.items())
-        return {key: ms - since_ms for key, ms in fresh if ms is not None and ms > since_ms}
+        long_ms = strictest_rule(self._profiles()).contested_delay_ms
+        silences = self._last_heard.silences_ms(now, by_wall_clock=not self.counts_delays)
+        return {key: long_ms - silent_ms for key, silent_ms in silences.items() if silent_ms < long_ms}
 
     def _void(self, change: Change) -> str:
         if self.board.linked(change.id):
@@ -305,6 +322,8 @@ class MemberHandler:
 
     def tick(self, turn: Turn) -> int | None:
         """Vote, sign and acknowledge where that is due, and return the next deadline on the monotonic clock."""
+        spares = {key for change in self.board.open.values() for key in change.body.edits.spares}
+        self._last_heard.tick(spares, turn)
         if self.board.is_empty:
             return None
         self._sign_inherited(turn)
@@ -340,7 +359,7 @@ class MemberHandler:
         endorsement = None
         if answered is not None and answered.yes and not standing.void:
             is_due = not standing.wait_ms and (self.counts_delays or answered.is_after_delay)
-            if is_due or standing.is_signed:
+            if (is_due and not standing.is_behind) or standing.is_signed:
                 endorsement = self._carry_out(change, turn)
         age_ms = self._own_age_ms(change, turn.now)
         vote = Vote(0, change.id, standing.answer, age_ms, endorsement)

@@ -274,6 +274,7 @@ class Node(Handlers):
             self.vault.forget_channels()
             self._rest.disturb()
         self.judge.see_clock(now)
+        self.catch_up.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
         """Finish handling an event: run every handler's timers, then return the records and messages produced."""
@@ -292,7 +293,10 @@ class Node(Handlers):
         is_urgent = self.channel_duties is not None and self.channel_duties.is_heartbeat_due()
         if is_urgent or self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
-                turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
+                query_id = self.catch_up.query_for(coordinator)
+                turn.send(
+                    Kind.HELLO, coordinator, self._hello(turn), request_id=query_id, session_id=REVISION
+                )
             if self.heads.speaks:
                 self.beats.send(self.heads.deeds, turn, self.chain.tip)
             if self.channel_duties is not None:
@@ -308,6 +312,8 @@ class Node(Handlers):
             self.freezes.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
         self._drop_suspended_routers()
+        if self.catch_up.tick(turn):
+            self.signing.verdicts.judge_delayed(turn)
         self.freezes.tick(turn)
         self.heads.tick(turn)
         self.beats.tick(turn)
@@ -383,6 +389,8 @@ class Node(Handlers):
             self._rescues.check(opened)
         else:
             self._holding.heard(opened, turn)
+            if self.catch_up.heard(opened.header, turn.now.monotonic_ms):
+                self.policies.own.reconnected(sender, turn)
         self.beats.note_coordinator_contact(turn)
         return self._dispatch(opened, turn)
 

@@ -41,6 +41,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.peers.ages import Age
+from cluster.signer.peers.catch_up import CatchUp
 from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
 from policy.profile.change_rule import ChangeRule
@@ -80,22 +81,24 @@ class Pending:
 
 @dataclass(frozen=True, slots=True)
 class ChangeProgress:
-    """The remaining conditions for activating a looser policy: missing consents and waiting time."""
+    """The remaining conditions for activating a looser policy: consents, waiting time and catching up."""
 
     rule: ChangeRule
     missing: tuple[str, ...]
     wait_ms: int
+    may_ripen: bool
 
     @property
     def ripe(self) -> bool:
         """True if the change may be activated now."""
-        return not self.missing and self.wait_ms == 0
+        return not self.missing and self.wait_ms == 0 and self.may_ripen
 
 
 class Changes:
     """Manages the pending changes to this node's own policy, at most one for each wallet id."""
 
-    def __init__(self, roster: Roster, me: bytes, judge: Judge) -> None:
+    def __init__(self, roster: Roster, me: bytes, judge: Judge, catch_up: CatchUp) -> None:
+        self.catch_up = catch_up
         self._roster = roster
         self._coordinators = tuple(entry.identity for entry in roster.coordinators)
         self._me = me
@@ -182,6 +185,7 @@ class Changes:
             rule,
             tuple(missing_consents(rule, self._roster, agreed)),
             max(0, rule.cooldown_ms - age_ms),
+            self.catch_up.may_ripen(rule.cooldown_ms),
         )
 
     def age_source(self, pending: Pending) -> str:
@@ -287,7 +291,9 @@ class Changes:
                 "this is the node's own change, and proposing it already counts as the owner's consent"
             )
         if not self.standing(pending, self._judge.budget_time(turn.now)).ripe:
-            raise ValueError("the change still waits for a consent or its cooldown; approve it after that")
+            raise ValueError(
+                "the change still waits for a consent, its cooldown or a coordinator; approve it after that"
+            )
         self._activate(pending, turn)
 
     def cancel(self, change_id: bytes, turn: Turn) -> None:
@@ -339,12 +345,28 @@ class Changes:
             for coordinator in self._coordinators:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
+    def receive_ended(self, message: Message, turn: Turn) -> None:
+        """End a change that this node had already given up before it was restored from an earlier copy."""
+        ended = message.body
+        assert isinstance(ended, PolicyEnded)
+        pending = self.find(ended.change_id)
+        if pending is not None and ended.code != ChangeState.IN_FORCE and ended.code in tuple(ChangeState):
+            self._end(pending, ChangeState(ended.code), ended.by, turn)
+
+    def reconnected(self, coordinator: bytes, turn: Turn) -> None:
+        """Repeat the recent ends to a coordinator that was unreachable, or it would go on listing those changes."""
+        for end in self._recent_ends(turn) if coordinator in self._boots else ():
+            turn.send(Kind.POLICY_ENDED, coordinator, end)
+
+    def _recent_ends(self, turn: Turn) -> list[PolicyEnded]:
+        return [end for ended_ms, end in self._last_ends if ended_ms + ROUND_TRIP_MS >= turn.now.wall_ms]
+
     def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
         """Repeat the pending changes and recent ends to a coordinator that has restarted, subject to a rate limit."""
         boot, at_ms = self._boots.get(coordinator, (b"", None))
         now_ms = turn.now.monotonic_ms
         if boot != boot_id and (at_ms is None or now_ms - at_ms >= GREET_EVERY_MS):
-            ends = [end for ended_ms, end in self._last_ends if ended_ms + ROUND_TRIP_MS >= turn.now.wall_ms]
+            ends = self._recent_ends(turn)
             self._boots[coordinator] = boot_id, now_ms if self.pending or ends else at_ms
             for end in ends:
                 turn.send(Kind.POLICY_ENDED, coordinator, end)
@@ -378,7 +400,7 @@ class Changes:
         standings = [self.standing(item, now_ms) for item in self.pending.values()]
         waits = [item.wait_ms for item in standings if not item.missing and not self.asks_again]
         last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
-        return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + max(1, wait) for wait in waits)])
+        return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + wait for wait in waits if wait)])
 
     # Internals.
 

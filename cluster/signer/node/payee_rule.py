@@ -26,10 +26,12 @@ from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, demands_of, needs_owner
 from cluster.protocol.requests.payee_words import (
     ASKS_LATER,
+    CUT_OFF,
     LAST_APPROVAL,
     OWN_CHANGE,
 )
 from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
@@ -172,9 +174,21 @@ class PayeeRule(Part):
         )
         if wait_ms or is_blocked or not self._node.is_settled():
             return report
+        if not changes.catch_up.may_ripen(rule.cooldown_ms):
+            return self._behind(report, rule, turn)
         if changes.asks_again and not any(it.lacking for it in demands_of(rule, roster, agreed | {self._me})):
             return replace(report, why=LAST_APPROVAL)
         return report if lacks_consents(report) else PayeeReport(PayeeState.IN_FORCE)
+
+    def _behind(self, report: PayeeReport, rule: ChangeRule, turn: Turn) -> PayeeReport:
+        """Return the receipt for a proposal whose cooldown has ended while this node may lack a cancellation."""
+        changes = self._node.changes
+        if changes.asks_again or lacks_consents(report):
+            return report
+        if changes.catch_up.is_cut_off:
+            left_ms = changes.catch_up.left_ms(rule.cooldown_ms)
+            return replace(report, why=CUT_OFF, due_ms=turn.now.wall_ms + left_ms)
+        return replace(report, why=CATCHING_UP)
 
     def _why_unfit(self, dossier: Dossier, report: PayeeReport) -> str:
         """Return the code for why a proposal is turned away when it is first seen, or ""."""

@@ -24,6 +24,7 @@ from cluster.signer.node.payee_gate import PayeeGate
 from cluster.signer.node.peer_changes import PeerChanges
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.ages import Age, AgeHandler
+from cluster.signer.peers.catch_up import CatchUp
 
 if TYPE_CHECKING:
     from cluster.signer.node.payees import PayeeHandler
@@ -35,12 +36,19 @@ class PolicyHandler:
     """Handles policy changes. `own` manages this node's changes, and `heard` those announced by other nodes."""
 
     def __init__(
-        self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet], ages: AgeHandler
+        self,
+        roster: Roster,
+        me: bytes,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        ages: AgeHandler,
+        catch_up: CatchUp,
     ) -> None:
         self._roster = roster
+        self._me = me
         self._judge = judge
         self._wallets = wallets
-        self.own = Changes(roster, me, judge)
+        self.own = Changes(roster, me, judge, catch_up)
         self.heard = PeerChanges(roster, me, judge, wallets)
         self.payee_gate: PayeeGate | None = None
         """Set by the feature, which gives the handler a way to edit a policy's text."""
@@ -139,6 +147,8 @@ class PolicyHandler:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:
             self.own.receive(inner, turn)
+        elif inner.header.sender == self._me:
+            self.own.receive_ended(inner, turn)
         else:
             self.heard.receive_ended(inner, turn)
 

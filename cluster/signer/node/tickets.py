@@ -6,7 +6,7 @@ An ended request is reduced to a short summary (`cluster.signer.node.ticket.Tick
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -120,6 +120,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
+        self.may_ripen: Callable[[], bool] = lambda: False
+        """The node's `CatchUp.may_ripen`."""
         self._notified: dict[tuple[bytes, str], None] = {}
 
     def live(self) -> list[Ticket]:
@@ -235,7 +237,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             owner = structs.replace(owner, is_contested=False)
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
         refusals = self.precedents.refusals_of(ticket.subject)
-        return Replies(owner, people, wait, peers, refusals, ticket.expires_at_ms if is_waiting else 0)
+        may_ripen = begun or ticket.judgement.has_ripened or self.may_ripen()
+        open_until_ms = ticket.expires_at_ms if is_waiting else 0
+        return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen)
 
     def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
         """Return True if an approver's latest reply is a late or passed-on rejection, which `people` lacks."""

@@ -42,7 +42,7 @@ from cluster.signer.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
 from cluster.signer.node.verdict_queue import ROUND_MS, VerdictQueue
 from cluster.signer.peers.heads import HeadHandler
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import WAIT, awaits_chain
 
 RENEW_BEFORE_MS = 2 * 60_000
 """An approval is renewed when less than this remains of its lifetime."""
@@ -358,6 +358,12 @@ class Verdicts:
                 self.again(ticket, turn)
             elif not ticket.judgement.approves:
                 self.judge_again(ticket, turn)  # for the reasons that the owner is shown
+
+    def judge_delayed(self, turn: Turn) -> None:
+        """Judge the requests again that have a delay or a wait for other nodes, once this node has caught up."""
+        for ticket in self._tickets.live():
+            if WAIT in ticket.judgement.codes or ticket.judgement.role_wait is not None:
+                self.judge_after_votes(ticket, turn)
 
     def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:
         """Judge a request again after other nodes' verdicts. Only a change is sent, or it would be echoed for ever."""

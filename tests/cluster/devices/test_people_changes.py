@@ -28,7 +28,8 @@ from cluster.protocol.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
 from cluster.protocol.records.changes import ChangeAnswered, ConsentRecord
 from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.own_changes import ANNOUNCE_EVERY_MS, Pending
@@ -323,11 +324,18 @@ def test_an_announcement_of_another_cluster_is_not_read() -> None:
     assert (evil.trouble, evil.seen.views) == ("letter-cluster", {})
 
 
-def test_an_old_announcement_is_not_shown_after_the_change_ended() -> None:
+def test_an_expired_announcement_can_only_be_cancelled_and_is_later_refused() -> None:
     evil = Evil()
     old = evil.world.letter(evil.world.identity("node0"), Kind.POLICY_CHANGE, evil.true)
     evil.world.decide("node0", evil.pending.terms.id, False)
     evil.world.advance(HOUR_MS)
+    evil.look()
+    evil.list((evil.true, "node0"))
+    evil.relay(Kind.POLICY_CHANGE, old)
+    assert evil.seen.rights(evil.seen.views[evil.pending.terms.id]) == ["cancel"]
+    with pytest.raises(ValueError, match="expired"):
+        evil.world.person("ann").answer_change(evil.pending.terms.id, True, evil.world.now, bytes(32))
+    evil.world.advance(CANCELLABLE_MS)
     evil.look()
     evil.list((evil.true, "node0"))
     evil.relay(Kind.POLICY_CHANGE, old)
@@ -474,7 +482,7 @@ def announce(world: ChangingWorld, author: TestIdentity, body: PolicyChange, wal
     world.perform("coord", step)
 
 
-def test_an_announcement_claims_no_more_than_a_quarter_of_an_hour() -> None:
+def test_an_announcement_cannot_prolong_its_listing() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     world.loosen(policy=WITH_PEOPLE)
     true, node1 = world.heard("node1").change, world.identity("node1")
@@ -489,7 +497,7 @@ def test_an_announcement_claims_no_more_than_a_quarter_of_an_hour() -> None:
     [listed] = asked(world, "changes")
     assert isinstance(listed, ChangeList)
     assert len(listed.changes) == 2
-    world.advance(RETENTION_MS + 1_000)
+    world.advance(ROUND_TRIP_MS + CANCELLABLE_MS + 1_000)
     [listed] = asked(world, "changes")
     assert listed == ChangeList(())
 

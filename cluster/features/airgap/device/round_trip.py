@@ -146,6 +146,7 @@ class SignerRun:
         premises = self.premises
         self.node = premises.node
         self.node.policies.own.is_offline = self.node.members.is_offline = True
+        self.node.catch_up.is_offline = True
         self.node.members.counts_delays = self.node.asks_oracles = False
         premises.judge.use_oracles(lambda subject, now: self.stated(subject))
         self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)

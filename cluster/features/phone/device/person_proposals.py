@@ -43,7 +43,7 @@ class ApproverProposals:
     def changes(self) -> list[Facts]:
         """Return the policy changes that have not ended."""
         views = self.person.changes.views.values()
-        return [self._change(view) for view in views if not view.ended and view.until_ms >= self.now_ms]
+        return [self._change(view) for view in views if not view.ended]
 
     def asked(self) -> list[Facts]:
         """Return the payees and changes that wait for this approver's consent."""

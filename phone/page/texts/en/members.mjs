@@ -110,6 +110,8 @@ export default {
   "end.approve-later": "Approve it once more on “{who}”, {wait} after another device has heard of it.",
   "end.run": "Keep “{who}” on for {wait} more.",
   "end.switch-on": "Switch “{who}” on.",
+  "end.catch-up": "Keep “{who}” online until it knows whether anybody has refused this. That takes 10 minutes at most.",
+  "end.connect-or-run": "Bring “{who}” online, so that it learns whether anybody has refused this. Otherwise keep it on for {wait} more.",
   "end.switch-on-and-run": "Switch “{who}” on, and keep it on for {wait}.",
   "end.keep-on": "Keep “{who}” on until then, because only the time that it runs counts.",
   "end.be-on": "Have “{who}” on then. It may be off meanwhile, if the other devices confirm its clock afterwards.",

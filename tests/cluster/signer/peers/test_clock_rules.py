@@ -165,8 +165,11 @@ def test_the_phone_takes_the_age_from_home_and_asks_its_owner_again(world: Solo)
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_nothing_makes_home_report_a_greater_age(world: Solo, attack) -> None:
     world.propose_on_phone()
+    if attack is restart:
+        world.stop(PHONE)  # or its own running time would end the cooldown
     attack(world)
     assert not world.open_phone(HOUR_MS, for_ms=75_000)
+    assert world.is_pending(PHONE)
 
 
 def test_the_phone_ignores_an_age_that_the_coordinator_signed(world: Solo) -> None:

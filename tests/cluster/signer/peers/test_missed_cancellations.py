@@ -1,0 +1,366 @@
+"""A cancellation holds whichever machines were off, asleep or disconnected, and no coordinator stalls a change."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.changing import HEAD, OWNER_ALONE, WITH_NODES, WITH_PEOPLE, ChangingWorld, looser
+from worlds.members import MemberWorld
+from worlds.spends import payment, sweep
+from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld
+
+from cluster.admin.member_verbs import members_at
+from cluster.admin.policies import own_change
+from cluster.protocol.messages.codec import seal_message, stored_message
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, SignedMessage
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.report_codes import CATCHING_UP
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.peers.catch_up import OLDER_COORDINATOR_MS, PATIENCE_MS
+from taproot import Network, address_to_script
+
+LOOSER = COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 2btc").partition("\ntests:")[0] + "\n"
+DELAYED = HEAD.replace("then: approve", "then: {wait: {delay: 1h, cancel: [guard]}}")
+
+
+def come_back(world, *names):
+    for name in names:
+        world.restart(name)
+    world.run(ms=25_000)
+
+
+def drop(world, is_lost=lambda envelope: False):
+    world.hook = lambda envelope: [] if is_lost(envelope) else [envelope]
+
+
+def cut_off(world, name):
+    drop(world, lambda envelope: name in (envelope.sender, envelope.addressee))
+
+
+def never_confirm(world, revision=10):
+    """Make the coordinator greet with this revision, and never say that a node has caught up."""
+
+    def alter(envelope):
+        if envelope.kind is Kind.HELLO and envelope.sender == "coord":
+            hello = stored_message(SignedMessage(envelope.letter, envelope.signature))
+            header = replace(hello.header, request_id=NO_ID, session_id=revision.to_bytes(32))
+            signed = seal_message(header, hello.body, world.seats["coord"].identity)
+            envelope.letter, envelope.signature = signed.letter, signed.signature
+        return [envelope]
+
+    world.hook = alter
+
+
+def to_do(world):
+    node = world.node("node0")
+    return [act.do for act in own_change(node, world.pending(), node.judge.budget_time(world.now)).end.acts]
+
+
+def nearly_added(world):
+    payee = world.propose_payee("ann")
+    world.reply(payee, "ben")
+    world.wait(COOLDOWN_MS - 2 * HOUR_MS)
+    return payee
+
+
+# Payees.
+
+
+@pytest.mark.parametrize(("off_hours", "is_cancelled"), [(3, True), (1, True), (3, False)])
+def test_a_cancelled_payee_stays_out_at_nodes_that_were_off(off_hours, is_cancelled):
+    world = SupplierWorld(t=3, n=5)
+    payee, off = nearly_added(world), world.node_names[2:]
+    for name in off:
+        world.stop(name)
+    world.reply(payee, "cara", yes=not is_cancelled)
+    world.wait(off_hours * HOUR_MS)
+    come_back(world, *off)
+    world.wait(3 * HOUR_MS)
+    assert world.listing() == (set() if is_cancelled else world.everyone)
+    assert world.is_paid_unasked() != is_cancelled
+
+
+def test_a_cancelled_payee_stays_out_at_a_node_that_ran_without_a_connection():
+    world = SupplierWorld()
+    payee = nearly_added(world)
+    cut_off(world, "node2")
+    world.reply(payee, "cara", yes=False)
+    world.wait(3 * HOUR_MS)
+    assert world.ends(payee, "node2") == {("pending", "cut-off")}
+    drop(world, lambda envelope: envelope.kind is Kind.PAYEES)
+    world.settle(25_000)
+    assert world.ends(payee, "node2") == {("pending", CATCHING_UP)}
+    drop(world)
+    world.settle(11_000)
+    assert world.ends(payee) == {("cancelled", "none")}
+
+
+def test_a_coordinator_that_was_off_too_first_hears_the_other_nodes():
+    world = SupplierWorld()
+    payee = world.propose_payee("node0")
+    world.reply(payee, "ann", "ben")
+    world.wait(COOLDOWN_MS - 2 * HOUR_MS)
+    world.stop("coord")
+    world.reply(payee, "node0", yes=False)
+    world.wait(3 * HOUR_MS)
+    cut_off(world, "node0")
+    world.restart("coord")
+    world.settle(4_900)
+    drop(world)
+    world.settle(25_000)
+    assert world.ends(payee) == {("cancelled", "none")}
+
+
+def test_the_first_coordinator_to_answer_does_not_decide():
+    world = SupplierWorld(coordinators=("coord", "second"))
+    payee = nearly_added(world)
+    world.stop("node2")
+
+    def misses_payees(envelope):
+        return envelope.kind is Kind.PAYEES and envelope.addressee == "second" and envelope.sender != "node2"
+
+    drop(world, misses_payees)
+    world.reply(payee, "cara", yes=False)
+    world.wait(3 * HOUR_MS)
+    drop(world, lambda sent: misses_payees(sent) or {sent.sender, sent.addressee} == {"coord", "node2"})
+    world.restart("node2")
+    world.settle(4_000)
+    drop(world)
+    world.settle(25_000)
+    assert world.ends(payee) == {("cancelled", "none")}
+
+
+def test_a_second_coordinator_that_is_off_stalls_nothing():
+    world = SupplierWorld(coordinators=("coord", "second"))
+    world.stop("second")
+    world.add()
+    assert world.listing() == world.everyone
+
+
+# Policies.
+
+
+@pytest.mark.parametrize(("after_ms", "restarts"), [(HOUR_MS, False), (60_000, True), (9 * DAY_MS, True)])
+def test_a_treasurer_cancels_a_loosening_whose_node_is_off(after_ms, restarts):
+    world = SupplierWorld(t=3, n=5)
+    world.propose_policy("node0", LOOSER)
+    world.settle()
+    change_id = world.node("node0").policies.own.pending[NO_WALLET].terms.id
+    for name in ("ann", "ben"):
+        world.answer_change(name, change_id, True)
+        world.settle()
+    world.stop("node0")
+    world.wait(after_ms)
+    if restarts:
+        world.snapshot("coord")
+        world.restart("coord")
+    world.look_up("cara")
+    world.answer_change("cara", change_id, False)
+    world.settle()
+    world.stop("cara")
+    if restarts:
+        world.restart("coord")
+    world.wait(COOLDOWN_MS)
+    come_back(world, "node0")
+    assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
+    assert "sent_up_to: 2btc" not in world.text("node0")
+
+
+def test_a_cancellation_that_is_lost_on_its_way_is_waited_for():
+    world = ChangingWorld(WITH_NODES)
+    world.run(ms=25_000)
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    world.decide("node1", change_id, True)
+    world.stop("node0")
+    world.decide("node2", change_id, False)
+    world.advance(3 * DAY_MS)
+    drop(world, lambda envelope: envelope.kind is Kind.POLICY_RELAY)
+    come_back(world, "node0")
+    assert to_do(world) == ["catch-up"]
+    drop(world)
+    world.run(ms=6_000)
+    assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
+
+
+def test_a_restored_node_learns_that_it_had_ended_its_change():
+    world = ChangingWorld()
+    change_id = world.loosen().terms.id
+    copied = len(world.seats["node0"].disk)
+    world.decide("node0", change_id, False)
+    world.stop("node0")
+    del world.seats["node0"].disk[copied:]
+    come_back(world, "node0")
+    world.wait(2 * DAY_MS)
+    assert (world.limit(), world.node("node0").policies.own.pending) == ("50_000sat", {})
+
+
+def test_a_change_that_ended_without_a_connection_is_not_listed_as_pending():
+    world = ChangingWorld(WITH_PEOPLE)
+    change_id = world.loosen(policy=WITH_PEOPLE).terms.id
+    cut_off(world, "node0")
+    world.decide("node0", change_id, False)
+    world.run(ms=20_000)
+    drop(world)
+    world.run(ms=6_000)
+    assert not world.coordinator.policies.awaited(world.now)
+
+
+def test_without_a_coordinator_the_cooldown_runs_once_more_across_restarts():
+    world = ChangingWorld()
+    world.loosen()
+    world.wait(23 * HOUR_MS)
+    world.stop("coord")
+    for _ in range(2):
+        world.wait(10 * HOUR_MS)
+        assert to_do(world) == ["connect-or-run"]
+        world.snapshot("node0")
+        world.restart("node0")
+    world.wait(5 * HOUR_MS)
+    assert world.limit() == "60_000sat"
+
+
+def test_an_earlier_time_without_a_coordinator_does_not_count_again():
+    world = ChangingWorld()
+    world.stop("coord")
+    world.wait(2 * DAY_MS)
+    come_back(world, "coord")
+    world.loosen()
+    world.wait(23 * HOUR_MS)
+    world.stop("coord")
+    world.restart("node0")
+    world.wait(3 * HOUR_MS)
+    assert to_do(world) == ["connect-or-run"]
+
+
+@pytest.mark.parametrize(("revision", "patience_ms"), [(9, OLDER_COORDINATOR_MS), (10, PATIENCE_MS)])
+def test_a_coordinator_that_never_confirms_delays_a_change_only_so_long(revision, patience_ms):
+    world = ChangingWorld()
+    world.propose_policy("node0", looser(OWNER_ALONE))
+    world.stop("node1")
+    world.stop("node2")
+    never_confirm(world, revision)
+    world.advance(2 * DAY_MS)
+    world.run(ms=patience_ms - 5_000)
+    assert to_do(world) == ["catch-up"]
+    world.run(ms=11_000)
+    assert world.limit() == "60_000sat"
+
+
+@pytest.mark.parametrize("clock", ["asleep_ms", "wall_ms", "monotonic_ms"])
+def test_an_answer_from_before_a_sleep_does_not_count(clock):
+    world, held = ChangingWorld(), []
+    world.run(ms=11_000)
+    world.hook = lambda envelope: held.append(envelope) or [] if envelope.addressee == "node0" else [envelope]
+    world.restart("node0")
+    world.run(ms=100)
+    world.now = replace(world.now, **{clock: getattr(world.now, clock) + 20_000})
+    for envelope in tuple(held):
+        world.deliver(envelope)
+    assert not world.node("node0").catch_up.may_ripen()
+    drop(world)
+    assert world.run(world.node("node0").catch_up.may_ripen, ms=20_000)
+
+
+# Payments.
+
+
+@pytest.mark.parametrize("is_cancelled", [True, False])
+def test_a_delay_does_not_end_at_a_node_that_lacks_a_cancellation(is_cancelled):
+    world = MemberWorld(DELAYED, people={"bob": ("guard",)})
+    wallet = world.make_wallet()
+    view = world.request(wallet, payment(wallet), life_ms=DAY_MS)
+    world.settle()
+    request_id = view.subject.request_id
+    world.wait(HOUR_MS // 2)
+    drop(world, lambda envelope: envelope.addressee in world.node_names)
+    if is_cancelled:
+        world.says("bob", request_id, False)
+        world.settle()
+    world.wait(HOUR_MS)
+    judgement = world.node("node0").ticket(request_id).judgement
+    assert (judgement.decision, judgement.reports) == (Decision.WAIT, (CATCHING_UP,))
+    drop(world, lambda envelope: envelope.kind is Kind.PERSON_RELAY)
+    world.settle(25_000)
+    assert (view.final is None) == is_cancelled
+
+
+def test_a_wait_for_a_role_does_not_end_before_the_node_has_caught_up():
+    world = MemberWorld(HEAD + "    quorum: {roles: [role2], or_after: 1h}\n")
+    wallet = world.make_wallet()
+    world.stop("node2")
+    view = world.request(wallet, payment(wallet), life_ms=DAY_MS)
+    world.settle(11_000)
+    never_confirm(world)
+    world.wait(2 * HOUR_MS)
+    assert view.final is None
+    drop(world)
+    assert world.run(lambda: view.final is not None, ms=11_000)
+
+
+def test_no_coordinator_delays_the_rescue():
+    rescue = "rescue: {to: vault, fee: 5_000sat, then: {ask: owner, wait: {delay: 1h}}}"
+    world = MemberWorld(f"{HEAD}{rescue}\nlists: {{vault: [{ACME}]}}\n")
+    wallet = world.make_wallet()
+    view = world.request(wallet, sweep(wallet, address_to_script(ACME, Network.REGTEST)), life_ms=DAY_MS)
+    world.settle()
+    for name in world.node_names:
+        world.answer(name, Answer(view.subject.request_id, True))
+    world.settle(11_000)
+    assert view.final is None
+    never_confirm(world)
+    world.wait(2 * HOUR_MS)
+    assert view.final is not None
+
+
+# Members.
+
+
+def test_a_refusal_lengthens_the_delay_at_a_node_that_was_off():
+    world = SupplierWorld()
+    change = world.propose_members("node0", world.edits(world.newcomer("dora", "person", roles=("intern",))))
+    world.vote(change, "node1", "node2", "ann", "ben")
+    world.stop("node0")
+    world.vote(change, "cara", yes=False)
+    world.wait(3 * DAY_MS)
+    drop(world, lambda envelope: envelope.kind is Kind.MEMBERS)
+    come_back(world, "node0")
+    node = world.node("node0")
+    [shown] = members_at(node, node.judge, world.now).changes
+    assert [act.do for act in shown.end.acts] == ["catch-up"]
+    drop(world)
+    world.settle(11_000)
+    assert node.catch_up.may_ripen()
+    assert not node.members.has_signed(change)
+
+
+def test_no_coordinator_delays_its_replacement():
+    world = SupplierWorld()
+    dora = world.newcomer("dora", "person", roles=("intern",))
+    change = world.propose_members(
+        "node0", world.edits(dora, world.newcomer("next", "coordinator", replaces="coord"))
+    )
+    world.vote(change, "node1", "node2", "ann", "ben")
+    never_confirm(world)
+    world.wait(COOLDOWN_MS)
+    assert world.node("node0").members.has_signed(change)
+
+
+def test_a_spare_that_was_on_lately_is_waited_for_after_a_restart():
+    world = SupplierWorld(t=2, n=4)
+    world.stop("node3")
+    world.wait(4 * DAY_MS)
+    world.snapshot("node1")
+    come_back(world, "node1", "node2")
+    dora = world.newcomer("dora", "person", roles=("treasurer", "board"), replaces="ben")
+    change = world.propose_members("node0", world.edits(dora, spares=["node3"]))
+    world.vote(change, "node1", "node2", "ann", "cara")
+    world.wait(49 * HOUR_MS)
+
+    def end_ms():
+        node = world.node("node0")
+        return members_at(node, node.judge, world.now).changes[0].end.until_ms
+
+    promised_ms = end_ms()
+    come_back(world, "node0")
+    assert not any(world.node(name).members.has_signed(change) for name in world.node_names[:3])
+    assert promised_ms - 60_000 <= end_ms() <= promised_ms + HOUR_MS
+    world.wait(8 * DAY_MS + HOUR_MS)
+    assert world.epochs() == {2}
