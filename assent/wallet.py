@@ -36,6 +36,7 @@ from assent._client.paying import (
     start_bump,
     start_cancel,
 )
+from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.command import PaymentCommand
@@ -153,6 +154,8 @@ class Wallet(WalletAccess):
         if most < 0:
             raise ValueError("most must not be negative")
         with self._reading(sync) as wallet:
+            if sync:
+                look_for_payments(None, wallet)
             return list_payments(wallet, most)
 
     def payment(self, payment: str, *, sync: bool = True) -> PaymentInfo:

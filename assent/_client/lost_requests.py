@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from assent._client.activity import WalletActivity, fetch_own_requests, scanned_wallet, verified
 from assent._client.node_activity import NodeAnswer, ask_own_node
+from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.devices.activity import ListedRequest
@@ -26,7 +27,10 @@ class LostRequests:
 
 
 def find_lost_requests(client: ClientSession | None, wallet: SyncedWallet) -> LostRequests:
-    """Ask the node beside the client and, if `client` is given, every coordinator. A silent one raises nothing."""
+    """Ask the node beside the client and, if `client` is given, every coordinator. A silent one raises nothing.
+
+    The requests that can still be mined are stored, so that their coins are avoided and the signed ones are listed.
+    """
     ledger, party = wallet.ledger, wallet.ledger.party
     assert party is not None  # only a client makes requests
     roster, scanned = party.need_roster(), scanned_wallet(wallet)
@@ -45,5 +49,8 @@ def find_lost_requests(client: ClientSession | None, wallet: SyncedWallet) -> Lo
     if own:
         with ledger.locked():  # this indexes what another command has stored and sent meanwhile
             lost = sorted((own[key] for key in own if is_lost(key)), key=lambda request: request.seen_ms)
+    now_ms = ledger.now_ms()
+    spends = [ListedSpend.of(request, roster.name_of(party.part.identity), now_ms) for request in lost]
+    ledger.index.listed.store(spends, now_ms, has_all_unsigned=listed.is_complete and not listed.silent)
     answered = tuple(entry.name for entry in roster.coordinators if entry.name not in listed.silent)
     return LostRequests(tuple(lost), answered, listed.silent, node.answer, node.quarantined_ms)

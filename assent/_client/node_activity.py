@@ -39,6 +39,7 @@ class NodeActivity:
     entries: list[ActivityEntry] = field(default_factory=list)
     seen_ms: dict[bytes, int] = field(default_factory=dict)
     quarantined_ms: int = 0
+    is_complete: bool = False
 
     def note_check(self, quarantined_ms: int | None, *, is_settled: bool) -> None:
         """Take over the result of the node's rollback check."""
@@ -86,4 +87,5 @@ def _ask(
         reply = node._call(FetchRecent(query.wallet_id, b"".join(missing)), _WAIT_S)
         activity.entries += (decode(bytes.fromhex(entry), ActivityEntry) for entry in reply.entries)
         if not reply.more:
-            return
+            break
+    activity.is_complete = True

@@ -7,7 +7,9 @@ from typing import ClassVar
 
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
+from assent._client.payment_search import look_for_payments
 from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.adopting import AdoptionPlanner, instruct_finish
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_repeated, synced_earlier
@@ -16,6 +18,7 @@ from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.screening import screen_plan
+from assent._client.payments.signed_elsewhere import named_elsewhere
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.waiting import has_service
 from assent.events import Event, Level
@@ -30,6 +33,7 @@ __all__ = [
     "settle_cancel",
     "start_bump",
     "start_cancel",
+    "start_finish",
     "start_payment",
 ]
 
@@ -114,15 +118,25 @@ def start_cancel(
 ) -> Plan:
     """Sync, and store the withdrawal or cancellation of the payment that `payment_to_cancel` finds.
 
-    Pass the plan to `settle_cancel`.
+    `name` may also be a listed transaction that was signed elsewhere. Pass the plan to `settle_cancel`.
     """
     command.sync()
+    if (spend := named_elsewhere(command.wallet, name)) is not None:
+        return command.instruct(AdoptionPlanner(command.wallet, spend, fee, intent or Intending()))
     command.payment_id = payment_to_cancel(command.wallet, name)
     return command.instruct(
         ReplacementPlanner(
             command.wallet, command.payment_id, Role.CANCEL, fee, on_chain, intent=intent or Intending()
         )
     )
+
+
+def start_finish(command: PaymentCommand, name: str, *, again: bool) -> Plan:
+    """Sync, and store a transaction that was signed elsewhere as a payment, which the driver then broadcasts."""
+    command.sync()
+    command.wallet.online()
+    look_for_payments(None, command.wallet)
+    return instruct_finish(command, name, again=again)
 
 
 def settle_cancel(command: PaymentCommand, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:

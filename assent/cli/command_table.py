@@ -49,6 +49,7 @@ GROUPS = {
         "coins": Entry("money.balance:coins", "List the wallet's UTXOs."),
         "bump": Entry("money.replace:bump", "Raise the fee of an unconfirmed payment (RBF)."),
         "cancel": Entry("money.replace:cancel", "Withdraw a waiting payment, or cancel a signed one (RBF)."),
+        "finish": Entry("money.replace:finish", "Broadcast a payment that another client had signed."),
         "consolidate": Entry("money.replace:consolidate", "Merge small UTXOs into one."),
         "label": Entry("money.labels:label", "Label an address, a UTXO or a transaction."),
         "labels": Entry("money.labels:labels", "Export or import labels (BIP 329)."),

@@ -12,6 +12,7 @@ from assent._client import holdings
 from assent._client.books.channel_rows import TITLES
 from assent._client.holdings import History, HistoryEntry
 from assent._client.lightning.offers import lockup_notes
+from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.labels import payment_title
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payments.listing import find_payment, list_payments
@@ -91,6 +92,8 @@ def shown_info(info: PaymentInfo, device: str) -> PaymentShown:
 
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:
     """Return the payment that `wish` names, or else the newest and the open ones."""
+    if not wish.name:
+        look_for_payments(None, wallet)
     listed = [find_payment(wallet, wish.name)] if wish.name else list_payments(wallet, wish.limit)
     shown = (
         (_shown(_with_signers(wallet, listed[0]), device),)

@@ -12,6 +12,10 @@ from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 from worlds.world import World
 
+from assent._client.fees import Fee
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order, output_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
@@ -20,6 +24,7 @@ from chain.source import ChainTx
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 PAID = address_to_script(MINER, Network.REGTEST)
@@ -82,6 +87,13 @@ class Offices:
         world.run(ms=500)
         self.pocket.forget_requests()
         return ChainTx.read(machine.signing[request_id].final.tx)
+
+    def queue(self, key: str, replaces: str | None = None) -> bytes:
+        """Queue a payment of 30,000 sat as the HTTP API does, and return its id."""
+        order = Order(PaymentKind.PAY, (output_of(PAID, 30_000),), fee=Fee(2_000), key=key, replaces=replaces)
+        with self.opened() as (client, wallet):
+            [accepted] = accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
+        return bytes.fromhex(accepted.payment.id)
 
     def silence(self, *coordinators: str) -> None:
         """Have these coordinators, and no others, list nothing."""

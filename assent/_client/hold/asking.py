@@ -11,7 +11,7 @@ from assent._client.state import SyncedWallet
 from cluster.process.control_socket import process_at
 from taproot import CHANGE
 
-__all__ = ["ask_for_missed"]
+__all__ = ["ask_for_missed", "record_missed"]
 
 
 def ask_for_missed(client: ClientSession | None, wallet: SyncedWallet, *, awaits_node: bool = False) -> bool:
@@ -29,8 +29,7 @@ def ask_for_missed(client: ClientSession | None, wallet: SyncedWallet, *, awaits
         ledger.has_asked = True
         return True
     lost = find_lost_requests(client, wallet)
-    if lost.requests or lost.quarantined_ms:
-        _record(ledger, lost)
+    record_missed(ledger, lost)
     is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
     ledger.has_asked |= bool(lost.answered) and (is_node_sure or not awaits_node)
     if run and lost.answered and is_node_sure:
@@ -45,7 +44,10 @@ def _service_run(ledger: Ledger) -> str:
     return "" if socket is None or not process_at(socket) else str(file_stamp(socket) or "")
 
 
-def _record(ledger: Ledger, lost: LostRequests) -> None:
+def record_missed(ledger: Ledger, lost: LostRequests) -> None:
+    """Hold the client if `lost` shows that it has missed anything."""
+    if not lost.requests and not lost.quarantined_ms:
+        return
     with ledger.locked():
         missed = MissedSpends(ledger)
         records = missed.node_quarantined(lost.quarantined_ms)

@@ -2,13 +2,49 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from typing import TYPE_CHECKING, NamedTuple
+
 from msgspec import structs
 
+from assent._client.payment_state.listed_spends import unsettled
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import Origin, PaymentRecord, StopReason, StopRecord
+from taproot import OutPoint
 
-__all__ = ["paid_for", "reported_stop"]
+if TYPE_CHECKING:
+    from assent._client.payment_state.ledger import Ledger
+
+__all__ = ["equal_elsewhere", "paid_for", "reported_stop"]
+
+_LATELY_MS = 86_400_000
+
+_NEWEST_KEYLESS = """
+SELECT p.body, t.txid
+FROM (SELECT id, key, stop, body FROM payment_record WHERE fingerprint = ? ORDER BY number DESC LIMIT 4) p
+CROSS JOIN payment_attempt a ON a.payment = p.id CROSS JOIN tx t ON t.txid = a.txid WHERE p.key = '' AND p.stop IS NULL
+"""
+
+
+class EqualSpend(NamedTuple):
+    """A transaction from elsewhere. `client` is the name of the one that asked for it, or empty."""
+
+    client: str
+    txid: bytes
+
+
+def equal_elsewhere(ledger: Ledger, fingerprint: bytes, coins: Collection[OutPoint]) -> EqualSpend | None:
+    """Return a spend from elsewhere that equals a plain payment from `coins`: unconfirmed, or of the last day."""
+    for spend in unsettled(ledger.book, ledger.index.listed.equal(fingerprint), ledger.now_ms()):
+        if spend.inputs.isdisjoint(coins):
+            return EqualSpend(spend.client, spend.txid)
+    for body, txid in ledger.book.rows(_NEWEST_KEYLESS, fingerprint):
+        record = decode(body, PaymentRecord)
+        if record.origin is Origin.CHAIN and record.at_ms > ledger.now_ms() - _LATELY_MS:
+            return EqualSpend(record.device, txid)
+    return None
 
 
 def paid_for(state: PaymentState, payment: Payment) -> Payment | None:

@@ -91,7 +91,8 @@ class EventPayment(Struct, frozen=True):
         approval: set only in `payment.approval`.
         preimage, fee_msat: the receipt and the routing fee of a payment through channels, once they are known.
         source: the Lightning address, LNURL or offer that was asked for the invoice, if any.
-        perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere.
+        perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere, or an equal
+            transaction from elsewhere was mined in its place.
     """
 
     id: str

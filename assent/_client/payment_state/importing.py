@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.payment_state.missed import MissedSpends
 from assent._client.payment_state.model import Payment
 from chain.source import ChainTx
@@ -17,7 +18,7 @@ from cluster.protocol.records.payments import (
 )
 from curve import tagged_hash
 
-__all__ = ["forget_other_chains", "import_spends"]
+__all__ = ["forget_other_chains", "import_spends", "imported_id", "listed_records"]
 
 _BATCH = 2_000
 
@@ -47,7 +48,7 @@ def import_spends(ledger: Ledger) -> None:
         for txid, at_s, fee_sats in spends[start : start + _BATCH]:
             if fee_sats is not None and ledger.index.owner(txid) is None:
                 try:
-                    imported = _records(ledger, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats)
+                    imported = _mined_records(ledger, txid, at_s, fee_sats)
                 except ValueError:  # a pruned backend gave no raw transaction
                     continue
                 records += (*missed.in_block(*imported), *imported)
@@ -71,33 +72,56 @@ def _invoice_funded(ledger: Ledger, outputs: tuple[PaymentOutput, ...]) -> bytes
     return next((invoice.payment_hash for invoice in invoices if outputs[0].sats >= invoice.amount_sats), b"")
 
 
-def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> tuple[PaymentRecord, AttemptRecord]:
-    change = ledger.book.own_change(tx.txid)
+def imported_id(txid: bytes) -> bytes:
+    """Return the id of the payment that stands for a transaction which this client did not start."""
+    return tagged_hash("assent/payment/imported", txid)[:16]
+
+
+def listed_records(ledger: Ledger, spend: ListedSpend) -> tuple[PaymentRecord, AttemptRecord]:
+    """Return the records for a signed transaction that is in no block."""
+    outputs = tuple(PaymentOutput(*payee) for payee in spend.payees)
+    return _records(ledger, ChainTx.read(spend.raw), outputs, spend.seen_ms, spend.fee_sats)
+
+
+def _mined_records(
+    ledger: Ledger, txid: bytes, at_s: int, fee_sats: int
+) -> tuple[PaymentRecord, AttemptRecord]:
+    tx, change = ChainTx.read(ledger.book.raw(txid) or b""), ledger.book.own_change(txid)
     outputs = tuple(PaymentOutput(*output) for vout, output in enumerate(tx.pays) if vout not in change)
-    at_ms, rate_kvb = at_s * 1000, max(0, fee_sats) * 1000 // tx.vsize
+    return _records(ledger, tx, outputs, at_s * 1000, fee_sats)
+
+
+def _records(
+    ledger: Ledger, tx: ChainTx, outputs: tuple[PaymentOutput, ...], at_ms: int, fee_sats: int
+) -> tuple[PaymentRecord, AttemptRecord]:
+    listed = ledger.index.listed.get(tx.txid)
     payment_hash = _invoice_funded(ledger, outputs)
     kind = PaymentKind.PAY if outputs else PaymentKind.CONSOLIDATE
     payment = PaymentRecord(
         at_ms,
-        id=tagged_hash("assent/payment/imported", tx.txid)[:16],
+        id=imported_id(tx.txid),
         key="",
         kind=PaymentKind.INVOICE if payment_hash else kind,
         outputs=outputs,
         reference=payment_hash,
-        note="",
+        note="" if listed is None else listed.note,
         origin=Origin.CHAIN,
-        device="",
-        rate_kvb=rate_kvb,
+        device="" if listed is None else listed.client,
+        rate_kvb=max(0, fee_sats) * 1000 // tx.vsize,
         again=False,
         replaces=b"",
         deadline_ms=at_ms,
     )
-    attempt = AttemptRecord(
-        at_ms,
+    return payment, _attempt(payment, tx, fee_sats)
+
+
+def _attempt(payment: PaymentRecord, tx: ChainTx, fee_sats: int) -> AttemptRecord:
+    return AttemptRecord(
+        payment.at_ms,
         payments=(payment.id,),
         role=Role.PAY,
         leaf="",
-        rate_kvb=rate_kvb,
+        rate_kvb=payment.rate_kvb,
         psbt=b"",
         txid=tx.txid,
         inputs=tuple((outpoint.txid, outpoint.vout) for outpoint in tx.spends),
@@ -107,11 +131,10 @@ def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> tuple[Pay
         change_index=None,
         has_chosen_coins=True,
         offline=False,
-        deadline_ms=at_ms,
+        deadline_ms=payment.at_ms,
         transaction=tx.raw,
         instruction=None,
     )
-    return payment, attempt
 
 
 def forget_other_chains(ledger: Ledger) -> None:

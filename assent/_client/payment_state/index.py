@@ -11,6 +11,7 @@ from msgspec import msgpack
 
 from assent._client.payment_state.channel_index import ChannelIndex, InvoiceIndex
 from assent._client.payment_state.intents import NEXT_INTENT
+from assent._client.payment_state.listed_spends import LISTED_TABLE, ListedSpends
 from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued, fingerprint
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
@@ -79,7 +80,8 @@ class PaymentIndex:
     def __init__(self, book: WalletDb) -> None:
         self._book, self.queue = book, PaymentQueue(book)
         self.channels, self.invoices = ChannelIndex(book), InvoiceIndex(book)
-        book.lay_out(TABLES)
+        self.listed = ListedSpends(book)
+        book.lay_out(TABLES + LISTED_TABLE)
 
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""

@@ -172,6 +172,19 @@ class PaymentState:
             line[earlier.id] = payment = earlier
         return list(line.values())
 
+    def equal_rival(self, payment: Payment) -> Payment | None:
+        """Return a mined payment from elsewhere that pays the same, from a coin of this one or of one that it retries.
+
+        Keys belong to one client, so nothing tells whether it paid the same bill.
+        """
+        line = self.line(payment, same_bill=True)
+        for earlier in () if any(map(self.has_paid, line)) else line:
+            for txid in sorted({rival for a in earlier.paying for rival in self.graph.rivals(a.txid)}):
+                owner, mined = self.owner(txid), self.attempt(txid)
+                if owner and mined and owner.is_imported and earlier.is_within(mined.record.outputs):
+                    return owner
+        return None
+
     def owner(self, txid: bytes) -> Payment | None:
         """Return the payment that has an attempt with this txid, or None."""
         return self._owners.get(txid)
@@ -418,6 +431,8 @@ class PaymentState:
             return None
         if any(map(self.has_paid, self.line(payment)[1:])):
             return StopReason.DUPLICATE, ""
+        if payment.record.replaces and self.equal_rival(payment):
+            return StopReason.CONFLICT, ""
         if not wanted and not self._may_redraft(payment, intended[-1]):
             return StopReason.CONFLICT, "" if self.graph.rivals(intended[-1].txid) else _NO_RIVAL
         if failure := lockup_failure(payment, wanted or intended[-1:], self.graph.height, self.now_ms):
@@ -430,6 +445,8 @@ class PaymentState:
     def _failure_in_queue(self, payment: Payment) -> tuple[StopReason, str] | None:
         if self.graph.is_current and any(map(self.has_paid, self.line(payment)[1:])):
             return StopReason.DUPLICATE, ""
+        if self.graph.is_current and payment.record.replaces and self.equal_rival(payment):
+            return StopReason.CONFLICT, ""
         if self.now_ms < payment.record.deadline_ms:
             return None
         obstacle = "" if payment.queued is None else payment.queued.obstacle

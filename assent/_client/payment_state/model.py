@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
@@ -298,6 +299,15 @@ class Payment:
             and not record.is_named_retry
             and record.kind is not PaymentKind.INVOICE
         )
+
+    def is_within(self, outputs: Iterable[tuple[bytes, int]]) -> bool:
+        """Return True if these scripts and amounts pay all payees of a plain payment or sweep, as a batch may."""
+        record = self.record
+        if record.kind not in (PaymentKind.PAY, PaymentKind.SWEEP) or not record.outputs:
+            return False
+        if record.kind is PaymentKind.SWEEP:
+            return any(script == record.outputs[0].script for script, _ in outputs)
+        return Counter((output.script, output.sats) for output in record.outputs) <= Counter(outputs)
 
     @property
     def is_funding(self) -> bool:

@@ -170,7 +170,7 @@ def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment
         sats=sum(output.sats or paid.get(output.script, 0) for output in payment.record.outputs),
         batch=(payment.id if payment.members else payment.batch_id).hex() or None,
         request_id=None if unsigned is None or unsigned.request is None else unsigned.request.id.hex(),
-        perhaps_paid=is_perhaps_paid(payment),
+        perhaps_paid=is_perhaps_paid(payment) or bool(payment.stop and state.equal_rival(payment)),
         source=source_name(payment.record),
     )
 

@@ -11,6 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.coins import classify
 from assent._client.payments.intending import check_fits, intent_coin
+from assent._client.payments.retry_coins import for_retry
 from assent._client.payments.selection import Selector, unlocked_coins
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
@@ -85,6 +86,7 @@ def draft_payment(
     if payment.kind is PaymentKind.CONSOLIDATE:
         named = [] if terms.coins else _coins(selector, required)
         return _consolidation(selector if terms.coins else selector.without_refused(), named, most)
+    selector, required = for_retry(selector, payment, guards, required, may_add=not terms.coins)
     required = selector.conflicting(guards, required)
     if payment.kind is PaymentKind.SWEEP:
         allowed = selector.without_refused().candidates

@@ -5,7 +5,13 @@ from __future__ import annotations
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
 from assent._client.payment_state.refusals import is_perhaps_paid
-from assent._client.payments.wording import PERHAPS_PAID, explain_stage, explain_stop, shown_txid
+from assent._client.payments.wording import (
+    PERHAPS_PAID,
+    explain_equal_rival,
+    explain_stage,
+    explain_stop,
+    shown_txid,
+)
 from cluster.admin.dates import local_date
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
 from cluster.protocol.records.payments import StopReason, StopRecord
@@ -14,6 +20,7 @@ from policy.profile.wording import shown
 __all__ = [
     "already_paid",
     "channel_failure",
+    "check_no_equal_rival",
     "frozen_coin_advice",
     "in_other_wallet",
     "key_reused",
@@ -101,6 +108,14 @@ def perhaps_paid(refusal: str) -> ClusterError:
     error = Refused(f"{refusal}; {PERHAPS_PAID}", code="perhaps-paid")
     error.facts = {"outcome": None}
     return error
+
+
+def check_no_equal_rival(state: PaymentState, payment: Payment) -> None:
+    """Raise Refused, without an outcome, if an equal transaction from elsewhere was mined in a payment's place."""
+    if (rival := state.equal_rival(payment)) is not None:
+        error = Refused(explain_equal_rival(rival), code="perhaps-paid")
+        error.facts = {"outcome": None}
+        raise error
 
 
 def refused_before(refused: Payment, obstacle: str) -> ClusterError:

@@ -6,6 +6,7 @@ from itertools import islice
 
 from assent._client.payments.repeats import find_named
 from assent._client.payments.results import PaymentInfo, payment_info
+from assent._client.payments.signed_elsewhere import info_elsewhere, named_elsewhere, signed_elsewhere
 from assent._client.state import SyncedWallet
 
 __all__ = ["find_payment", "list_payments"]
@@ -13,15 +14,21 @@ __all__ = ["find_payment", "list_payments"]
 
 def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
     """Return the payment with this key, id or txid. Raise UsageError unless exactly one matches."""
+    if (spend := named_elsewhere(wallet, name)) is not None:
+        return info_elsewhere(wallet, spend)
     payment_id = find_named(wallet.ledger, name)
     state = wallet.ledger.state_of(payment_id)
     return payment_info(wallet, state, state.payments[payment_id])
 
 
 def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
-    """Return the newest `most` payments and all open ones that have a transaction, oldest first."""
+    """Return the newest `most` payments and all open ones that have a transaction, oldest first.
+
+    The unconfirmed transactions that were signed elsewhere follow, as far as `look_for_payments` has found them.
+    """
     newest = set(islice(wallet.ledger.index.newest(), most))
     newest |= {requested.payment for requested in wallet.ledger.index.channels.requested()}
     state = wallet.ledger.state(*newest)
     shown = newest | {payment.id for payment in state.holders()}
-    return tuple(payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)
+    own = (payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)
+    return (*own, *(info_elsewhere(wallet, spend) for spend in signed_elsewhere(wallet)))

@@ -15,6 +15,7 @@ from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.errors import (
     already_paid,
+    check_no_equal_rival,
     frozen_coin_advice,
     key_reused,
     perhaps_paid,
@@ -72,6 +73,10 @@ def check_unpaid(wallets: AllWallets, order: Order, replaced_id: bytes = b"") ->
     if order.key is not None:
         check_hides_no_id(wallets, order.key)
     _check_retry_keeps_way(wallets, order)
+    if replaced_id and (
+        order.replaces or not (order.key or order.again) or bills.is_named_retry(wallets, order, replaced_id)
+    ):
+        _check_not_paid_elsewhere(wallets, replaced_id)
     for invoice in order.invoices:
         _check_no_swap(wallets, order, invoice)
         if order.kind is not PaymentKind.INVOICE:  # the nodes do not see the invoice beside an address
@@ -85,6 +90,12 @@ def check_not_in_doubt(wallets: AllWallets, invoice: Invoice) -> None:
     for earlier in bills.payments_of_invoice(wallets, invoice):
         if refusals.is_perhaps_paid(earlier.payment):
             raise perhaps_paid(f"the nodes refused payment {earlier.payment.short_id} of this invoice")
+
+
+def _check_not_paid_elsewhere(wallets: AllWallets, retried_id: bytes) -> None:
+    for _, ledger in wallets:
+        if retried_id in (state := ledger.state_of(retried_id)).payments:
+            check_no_equal_rival(state, state.payments[retried_id])
 
 
 def _check_retry_keeps_way(wallets: AllWallets, order: Order) -> None:

@@ -1,26 +1,28 @@
 """How the payments of a wallet's other clients affect this one's: an equal payment is a repeat, and coins are taken.
 
-They come from a coordinator's list, and a stolen client can sign any request. So the owner can override both rules.
+They come from the coordinators and the own node, and a stolen client can sign any request. So the owner can override
+both rules. Requests of this client's key that its log lacks count like another client's.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Iterable
+from typing import TYPE_CHECKING, ClassVar
 
 from msgspec import Struct
 
-from assent._client.activity import fetch_activity
-from assent._client.payment_state.model import fingerprint
+from assent._client.activity import WalletActivity, fetch_activity, scanned_wallet, verified
+from assent._client.payment_state.duplicates import equal_elsewhere
+from assent._client.payment_state.listed_spends import ListedSpend, unsettled
 from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet
-from assent.events import Event
+from assent.events import Event, Level
 from chain.source import ChainTx
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.io.walletdb.states import OnChain
-from cluster.protocol.records.payments import PaymentKind, PaymentOutput
-from taproot import CHANGE, OutPoint, Spend
+from cluster.protocol.records.payments import PaymentKind
+from taproot import OutPoint
 
 if TYPE_CHECKING:
     from assent._client.payments.order import Order
@@ -31,12 +33,18 @@ __all__ = [
     "OtherClientFollowed",
     "OtherPayment",
     "check_not_repeated",
+    "equal_notices",
     "look_at_other_clients",
+    "pending_elsewhere",
+    "spends_elsewhere",
     "taken_coins",
 ]
 
 SIGNED_ELSEWHERE = "signed-at-other-client"
 """The error code for an equal payment that another client has had signed, and that is in no block yet."""
+
+_AVOIDED_MS = 14 * 86_400_000
+"""How long after its request has expired a signed transaction's coins are avoided. Mempools keep it that long."""
 
 
 class OtherPayment(Struct, frozen=True):
@@ -56,23 +64,106 @@ class OtherClientFollowed(Event, frozen=True):
         return "another client has already had this payment signed; waiting for its confirmation"
 
 
-def look_at_other_clients(client: ClientSession, wallet: SyncedWallet) -> bool:
-    """Fetch the other clients' payments, for the plans that follow. Return True if earlier plans may be stale."""
+class CoordinatorsSilent(Event, frozen=True):
+    """Some coordinators did not list the other clients' payments, and no node of this device did."""
 
-    def is_mined(raw: bytes) -> bool:
+    level: ClassVar[Level] = Level.WARNING
+    names: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return a warning that names them."""
+        return (
+            f"cannot see the payments that other clients made through {', '.join(self.names)}; "
+            "one of them may be the same payment, or spend the same coins"
+        )
+
+
+class EqualElsewhere(Event, frozen=True):
+    """A payment with a key equals one that this client has not started. `client` is empty if it is unknown."""
+
+    level: ClassVar[Level] = Level.WARNING
+    client: str
+    txid: str
+
+    def describe(self) -> str:
+        """Return a warning that the bill may be paid twice."""
+        who = f"client {self.client}" if self.client else "another client"
+        return (
+            f"{who} has a payment with the same payees and amounts, {self.txid}; a key means a bill of its own, "
+            "so both can be mined; if they are for one bill, stop this one with `assent cancel`"
+        )
+
+
+def look_at_other_clients(client: ClientSession | None, wallet: SyncedWallet) -> bool:
+    """Fetch the other clients' payments, for the plans that follow. Return True if earlier plans may be stale.
+
+    Without `client`, only the own node is asked. The signed ones are stored.
+    """
+    party, store = wallet.ledger.party, wallet.ledger.index.listed
+    if party is None or not party.need_roster().has_had_several_clients:
+        return False
+    had_any, stored = bool(wallet.others), {spend.txid for spend in store.load() if spend.raw}
+    wallet.others = _fetch(
+        client, wallet, lambda txid: txid in stored or wallet.book.state(txid) is OnChain.CONFIRMED
+    )
+    store.store([spend for spend in _fetched(wallet) if spend.raw], wallet.ledger.now_ms())
+    return had_any or bool(stored or wallet.others)
+
+
+def _fetch(
+    client: ClientSession | None, wallet: SyncedWallet, is_known: Callable[[bytes], bool]
+) -> tuple[ListedRequest, ...]:
+    """Return the listed requests, except the signed ones whose txid `is_known`. None is verified twice."""
+    from assent._client.node_activity import ask_own_node  # imported late: most wallets have one client
+
+    def is_raw_known(raw: bytes) -> bool:
         try:
-            return wallet.book.state(ChainTx.read(raw).txid) is OnChain.CONFIRMED
+            return is_known(ChainTx.read(raw).txid)
         except ValueError:
             return False
 
-    had_any = bool(wallet.others)
-    wallet.others = fetch_activity(client, wallet.known.wallet, is_mined=is_mined).requests
-    return had_any or bool(wallet.others)
+    party, scanned = wallet.ledger.party, scanned_wallet(wallet)
+    assert party is not None
+    listed = WalletActivity((), is_complete=False)
+    if client is not None:
+        listed = fetch_activity(client, scanned, is_mined=is_raw_known)
+    requests = {request.subject.request_id: request for request in listed.requests}
+
+    def is_wanted(request_id: bytes, txid: bytes) -> bool:
+        if request_id in requests and (not txid or requests[request_id].transaction):
+            return False
+        return not (txid and is_known(txid))
+
+    node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False)
+    for request in verified(node.entries, scanned, party.need_roster(), node.seen_ms):
+        requests[request.subject.request_id] = request
+    if listed.is_complete and listed.silent and not node.is_complete:
+        wallet.progress(CoordinatorsSilent(listed.silent))
+    return tuple(requests.values())
+
+
+def _fetched(wallet: SyncedWallet) -> list[ListedSpend]:
+    party, now_ms = wallet.ledger.party, wallet.ledger.now_ms()
+    if party is None:
+        return []
+    return [
+        ListedSpend.of(it, party.need_roster().name_of(it.subject.client), now_ms) for it in wallet.others
+    ]
+
+
+def spends_elsewhere(wallet: SyncedWallet) -> list[ListedSpend]:
+    """Return the listed transactions that can still be mined, except those whose signature this client has recorded."""
+    spends = {spend.txid: spend for spend in (*_fetched(wallet), *wallet.ledger.index.listed.load())}
+    recorded = "SELECT 1 FROM payment_attempt WHERE txid = ? AND raw <> x''"
+    live = unsettled(wallet.book, spends.values(), wallet.ledger.now_ms())
+    return [spend for spend in live if not wallet.book.rows(recorded, spend.txid)]
 
 
 def taken_coins(wallet: SyncedWallet) -> dict[OutPoint, str]:
     """Return the coins that other clients are spending, each with the name of that client."""
-    return {point: _client_name(wallet, other) for other in _unsettled(wallet) for point in _inputs(other)}
+    since_ms = wallet.ledger.now_ms() - _AVOIDED_MS
+    recent = (spend for spend in spends_elsewhere(wallet) if spend.expires_ms > since_ms)
+    return {point: spend.client for spend in recent for point in spend.inputs}
 
 
 def check_not_repeated(wallet: SyncedWallet, order: Order) -> None:
@@ -81,59 +172,44 @@ def check_not_repeated(wallet: SyncedWallet, order: Order) -> None:
     `again` and a key ask for a new payment. So do chosen coins that conflict with the other payment, since at most
     one of the two can then be mined.
     """
-    if order.again or order.key is not None:
-        return
-    equal = [
-        other
-        for other in _unsettled(wallet)
-        if order.fingerprint in _fingerprints(other.subject.spend) and not order.coins & _inputs(other)
-    ]
-    if equal:
-        raise _pending(wallet, max(equal, key=lambda other: other.transaction is not None), order)
+    if (
+        not order.again
+        and order.key is None
+        and (equal := _equal(spends_elsewhere(wallet), order.fingerprint, order.coins))
+    ):
+        override = "a new --key" if order.kind is PaymentKind.INVOICE else "--again or a new --key"
+        raise pending_elsewhere(equal, override)
 
 
-def _pending(wallet: SyncedWallet, other: ListedRequest, order: Order) -> ClusterError:
-    name, txid = _client_name(wallet, other), shown_txid(other.subject.spend.txid)
-    override = "a new --key" if order.kind is PaymentKind.INVOICE else "--again or a new --key"
-    advice = f"nothing was paid now; see `assent payments` on {name}, or add {override} to pay as well"
+def equal_notices(
+    wallet: SyncedWallet, spends: Iterable[ListedSpend], fingerprint: bytes, coins: Collection[OutPoint] = ()
+) -> tuple[Event, ...]:
+    """Return a warning if a keyed payment from `coins` equals one of `spends`, or one from elsewhere mined lately."""
+    if (equal := _equal(spends, fingerprint, coins)) is not None:
+        return (EqualElsewhere(equal.client, shown_txid(equal.txid)),)
+    other = equal_elsewhere(wallet.ledger, fingerprint, coins)
+    return () if other is None else (EqualElsewhere(other.client, shown_txid(other.txid)),)
+
+
+def _equal(
+    spends: Iterable[ListedSpend], fingerprint: bytes, coins: Collection[OutPoint]
+) -> ListedSpend | None:
+    equal = (it for it in spends if fingerprint in it.fingerprints and it.inputs.isdisjoint(coins))
+    return max(equal, key=lambda spend: bool(spend.raw), default=None)
+
+
+def pending_elsewhere(other: ListedSpend, override: str) -> ClusterError:
+    """Return the error for an order that repeats `other`. `override` names the options that pay all the same."""
+    name, txid = other.client, shown_txid(other.txid)
+    see = f"`assent payments {txid[:12]}`" if other.raw else f"`assent payments` on {name}"
+    advice = f"nothing was paid now; see {see}, or add {override} to pay as well"
     error: ClusterError
-    if other.transaction is None:
+    if not other.raw:
         text = f"client {name} has already requested this payment, which waits for approval; {advice}"
         error = Waiting(text, code="requested-at-other-client")
     else:  # a signature is no evidence of a broadcast
         text = f"client {name} has already had this payment signed, as {txid}, which is in no block yet; {advice}"
         error = ChainError(text, code=SIGNED_ELSEWHERE)
-    shown = OtherPayment(name, other.subject.request_id.hex(), txid, other.transaction is not None)
+    shown = OtherPayment(name, other.request_id.hex(), txid, bool(other.raw))
     error.facts = {"payment": None, "outcome": "pending", "other_client": shown}
     return error
-
-
-def _unsettled(wallet: SyncedWallet) -> Sequence[ListedRequest]:
-    """Return the other clients' requests that are in no block, and that no block has ruled out."""
-    spenders = {other.subject.spend.txid: wallet.book.spenders(_inputs(other)) for other in wallet.others}
-    settled = {txid for txid, found in spenders.items() if any(found.values())}
-    ruled_out = {txid for txid in settled if not spenders[txid].get(txid)}
-    others = [other for other in wallet.others if other.subject.spend.txid not in settled]
-    while children := [other for other in others if any(point.txid in ruled_out for point in _inputs(other))]:
-        ruled_out |= {child.subject.spend.txid for child in children}
-        others = [other for other in others if other.subject.spend.txid not in ruled_out]
-    return others
-
-
-def _fingerprints(spend: Spend) -> set[bytes]:
-    """Return the fingerprints of the orders that `spend` would carry out."""
-    paid = (output for output in spend.outputs if output.path is None or output.path.branch != CHANGE)
-    outputs = [PaymentOutput(output.script_pubkey, output.amount_sats) for output in paid]
-    kinds = [PaymentKind.PAY, PaymentKind.SWEEP] if len(spend.outputs) == 1 else [PaymentKind.PAY]
-    invoices = (fingerprint(PaymentKind.INVOICE, (), swap.invoice.payment_hash) for _, swap in spend.swaps)
-    return {*(fingerprint(kind, outputs) for kind in kinds), *invoices}
-
-
-def _inputs(other: ListedRequest) -> set[OutPoint]:
-    return {coin.outpoint for coin in other.subject.spend.inputs}
-
-
-def _client_name(wallet: SyncedWallet, other: ListedRequest) -> str:
-    party = wallet.ledger.party
-    assert party is not None  # only a client fetches the list
-    return party.need_roster().name_of(other.subject.client)

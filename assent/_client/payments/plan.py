@@ -71,6 +71,7 @@ class Plan:
         order: what a new payment was planned from, if it pays a bill.
         intent: where the intent of the new attempt comes from.
         queued: set if a new payment gets no attempt yet, and waits for its coins.
+        adopted: the first attempt of a new payment whose transaction was signed elsewhere.
     """
 
     role: Role
@@ -86,6 +87,7 @@ class Plan:
     order: Order | None = None
     intent: Intending = field(default_factory=Intending)
     queued: QueuedRecord | None = None
+    adopted: AttemptRecord | None = None
 
     @property
     def transaction(self) -> AttemptRecord | None:
@@ -158,6 +160,7 @@ def commit(
             records += plan.order.link_records(plan.payment)
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
             records += batch_without(ledger, authority, plan.payment.id)
+        records += () if plan.adopted is None else (plan.adopted,)
         records += (*plan.stops, *queue_stops(wallet, plan))
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))

@@ -17,6 +17,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.coins import classify
 from assent._client.payments.drafting import AttemptTerms, draft_payment, record_of
 from assent._client.payments.intending import verified_intent
+from assent._client.payments.other_clients import equal_notices, spends_elsewhere
 from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
 from assent._client.payments.shortlist import shortlist
@@ -57,6 +58,7 @@ class _Drafter:
             wallet.ledger.extent is Extent.ACTIVE
         ):  # this state cannot tell which unconfirmed change is safe to spend
             self._candidates = {point: held for point, held in self._candidates.items() if held.height}
+        self._elsewhere = spends_elsewhere(wallet)
         self._share = RequestShare(wallet.ledger)
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
@@ -95,8 +97,14 @@ class _Drafter:
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
         self.records += self.drafted[-1], *terms.intent_records(self.drafted[-1])
         self._share.add(payment.token, self.drafted[-1])
-        for coin in draft.coins:
-            del self._candidates[coin.outpoint]
+        self._take(payment, [coin.outpoint for coin in draft.coins])
+
+    def _take(self, payment: Payment, coins: list[OutPoint]) -> None:
+        for point in coins:
+            self._candidates.pop(point, None)
+            self._coins.taken.pop(point, None)  # a retry may have taken it from another client
+        for notice in equal_notices(self._wallet, self._elsewhere, payment.fingerprint, coins):
+            self._wallet.progress(notice)
 
 
 def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, payment: Payment) -> None:

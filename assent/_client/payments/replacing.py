@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.machine import PaymentState
@@ -30,7 +31,7 @@ from taproot import Coin, OutPoint
 from taproot import Payment as Output
 from taproot.choose import Draft
 
-__all__ = ["ReplacementPlanner", "draft_cancel", "payment_to_bump", "payment_to_cancel"]
+__all__ = ["ReplacementPlanner", "draft_cancel", "outbidding", "payment_to_bump", "payment_to_cancel"]
 
 _RELAY_KVB = 1_000
 """The fee rate that a replacement pays for its own relay, on top of the fees that it evicts (BIP 125, rule 4)."""
@@ -206,15 +207,10 @@ class ReplacementPlanner:
             record.offline,
             intent=self._new_intent(payment),
         )
-        draft = self._draft(state, payment, original, terms)
-        while (least_kvb := _least_rate_kvb(evicted, terms.rate_kvb, draft)) is not None:
-            if (self.role is Role.BUMP and not self.raises_estimate) or self.fee.rate_kvb is not None:
-                raise UsageError(
-                    f"the fee is too low for a replacement; pay {-(-least_kvb // 100) / 10:.1f}sat/vB or more",
-                    code="replacement-fee-too-low",
-                )
-            terms = replace(terms, rate_kvb=least_kvb)
-            draft = self._draft(state, payment, original, terms)
+        may_raise = (self.role is not Role.BUMP or self.raises_estimate) and self.fee.rate_kvb is None
+        terms, draft = outbidding(
+            evicted, terms, partial(self._draft, state, payment, original), may_raise=may_raise
+        )
         attempt = record_of(self.wallet, payment.id, self.wallet.psbt_of(draft), terms)
         superseded = [a for a in state.wanted(payment) if not a.raw and a.record.role is plan.role]
         notices = (
@@ -312,6 +308,26 @@ def _evicted(state: PaymentState, original: Attempt) -> list[Attempt]:
                 code="dependent-payment",
             )
     return [original, *children]
+
+
+def outbidding(
+    evicted: Sequence[Attempt],
+    terms: AttemptTerms,
+    draft_at: Callable[[AttemptTerms], Draft],
+    *,
+    may_raise: bool,
+) -> tuple[AttemptTerms, Draft]:
+    """Draft a replacement of `evicted`. If the rate of `terms` is too low, raise it, or else raise UsageError."""
+    draft = draft_at(terms)
+    while (least_kvb := _least_rate_kvb(evicted, terms.rate_kvb, draft)) is not None:
+        if not may_raise:
+            raise UsageError(
+                f"the fee is too low for a replacement; pay {-(-least_kvb // 100) / 10:.1f}sat/vB or more",
+                code="replacement-fee-too-low",
+            )
+        terms = replace(terms, rate_kvb=least_kvb)
+        draft = draft_at(terms)
+    return terms, draft
 
 
 def _least_rate_kvb(evicted: Sequence[Attempt], rate_kvb: int, draft: Draft) -> int | None:

@@ -7,7 +7,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from assent._client.payment_state.by_channel import ByChannel
-from assent._client.payment_state.duplicates import reported_stop
+from assent._client.payment_state.duplicates import equal_elsewhere, reported_stop
 from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
@@ -24,6 +24,7 @@ from assent._client.payments.wording import (
     RULED_OUT,
     describe,
     explain_channel,
+    explain_equal_rival,
     explain_queued,
     explain_stage,
     explain_stop,
@@ -121,6 +122,8 @@ class PaymentInfo(Struct, frozen=True):
         front_end: `dashboard` or `python` if `origin` is `terminal` and that asked; otherwise empty.
         source: the Lightning address, the host of the LNURL or the `offer:ID` that was asked for the invoice.
         perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere, as by another client.
+            Or an equal transaction from elsewhere was mined in its place.
+        equal_elsewhere: for an open payment with a key, the txid of an equal one that this client did not start.
     """
 
     id: str
@@ -153,6 +156,7 @@ class PaymentInfo(Struct, frozen=True):
     front_end: str = ""
     source: str | None = None
     perhaps_paid: bool = False
+    equal_elsewhere: str | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -206,8 +210,11 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
     request = None if unsigned is None else unsigned.request
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
+    rival = None if stop is None else state.equal_rival(payment)
     if state.is_in_doubt(payment):
         explanation = IN_DOUBT
+    elif rival is not None:
+        explanation = explain_equal_rival(rival)
     elif status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
     elif status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
@@ -225,7 +232,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
         explanation=_with_doubt(payment, explanation),
-        perhaps_paid=is_perhaps_paid(payment),
+        perhaps_paid=is_perhaps_paid(payment) or rival is not None,
+        equal_elsewhere=_equal_txid(ledger, payment) if record.key and status in HOLDING else None,
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
@@ -249,6 +257,11 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
     )
+
+
+def _equal_txid(ledger: Ledger, payment: Payment) -> str | None:
+    equal = equal_elsewhere(ledger, payment.fingerprint, payment.paying[-1].inputs if payment.paying else ())
+    return None if equal is None else shown_txid(equal.txid)
 
 
 def _with_doubt(payment: Payment, explanation: str) -> str:

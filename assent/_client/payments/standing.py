@@ -8,11 +8,18 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
-from assent._client.payments.errors import already_paid, channel_failure, perhaps_paid, stop_error
+from assent._client.payments.errors import (
+    already_paid,
+    channel_failure,
+    check_no_equal_rival,
+    perhaps_paid,
+    stop_error,
+)
 from assent._client.payments.wording import (
     IN_DOUBT,
     NEEDS_INTENT,
     explain_channel,
+    explain_equal_rival,
     explain_queued,
     explain_stop,
 )
@@ -52,6 +59,7 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         # A reorganisation may have undone the payment that made this one a duplicate.
         if stop.reason is StopReason.DUPLICATE and (paid := paid_for(state, payment)) is not None:
             raise already_paid(state, paid, "this retry was dropped")
+        check_no_equal_rival(state, payment)
         if is_perhaps_paid(payment):
             raise perhaps_paid(explain_stop(stop))
         error = stop_error(stop, consequence(state, payment))
@@ -85,6 +93,8 @@ def consequence(state: PaymentState, payment: Payment) -> str:
     """Return what a stop means for the payees."""
     if state.is_in_doubt(payment):
         return IN_DOUBT
+    if (rival := state.equal_rival(payment)) is not None:
+        return explain_equal_rival(rival)
     if state.is_final(payment):
         return "nothing was paid"
     if any(state.graph.lacks_inputs(attempt.txid) for attempt in payment.paying):
@@ -93,6 +103,8 @@ def consequence(state: PaymentState, payment: Payment) -> str:
     offered = (a for a in payment.paying if a.was_offered and not state.graph.rivals(a.txid))
     if any(a.stop is None or a.stop.reason is not StopReason.REJECTED for a in offered):
         return f"it may have reached the network and can still be mined, so do not pay another way; {retry}"
+    if payment.stop is not None and payment.stop.reason is StopReason.REJECTED:
+        return f"this client has paid nothing so far, and {retry}; check `assent payments` for other clients' payments"
     return f"nothing was paid so far, and {retry}"
 
 

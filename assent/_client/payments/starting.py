@@ -33,7 +33,7 @@ from assent._client.payments.events import (
 from assent._client.payments.intending import expiry_notices, outdates, verified_intent
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Intending, Order
-from assent._client.payments.other_clients import check_not_repeated
+from assent._client.payments.other_clients import check_not_repeated, equal_notices, spends_elsewhere
 from assent._client.payments.plan import (
     Plan,
     ancestor_notices,
@@ -73,7 +73,7 @@ class PaymentPlanner:
         revision, repeat = self.wallet.ledger.revision, self.repeat()
         if repeat.match is None:
             check_not_repeated(self.wallet, self.order)
-            return self._start(repeat, revision, earlier)
+            return self._with_warning(self._start(repeat, revision, earlier))
         if repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, self._advice())
         state, match = repeat.state, repeat.match
@@ -84,6 +84,13 @@ class PaymentPlanner:
         if is_unsigned and not is_keyed and self._outdates(match):
             return self._start(Repeat(state, replaces=match), revision, earlier)
         return self._continue(state, match, revision, earlier)
+
+    def _with_warning(self, plan: Plan) -> Plan:
+        if self.order.key is None:
+            return plan
+        coins = () if plan.attempt is None else Attempt(plan.attempt).inputs
+        notices = equal_notices(self.wallet, spends_elsewhere(self.wallet), self.order.fingerprint, coins)
+        return replace(plan, notices=(*plan.notices, *notices))
 
     def _completed(self, replaced: Payment | None) -> Order:
         """Return the order with its outputs, for a new payment. An invoice's planner gets them from a provider."""
@@ -245,6 +252,8 @@ def _still_fits(selector: Selector, attempt: AttemptRecord, guards: list[Attempt
         return False  # another payment has taken its change address
     if not attempt.has_chosen_coins and any(map(selector.coins.is_refused, inputs)):
         return False
+    if any(guard.inputs & selector.coins.taken.keys() for guard in guards):
+        return False  # it may also have to conflict with another client's transaction
     return inputs <= selector.candidates.keys() and all(
         graph.conflicting(guard.txid, inputs) for guard in guards
     )

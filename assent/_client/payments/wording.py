@@ -23,6 +23,7 @@ __all__ = [
     "cancel_advice",
     "describe",
     "explain_channel",
+    "explain_equal_rival",
     "explain_queued",
     "explain_stage",
     "explain_stop",
@@ -97,6 +98,14 @@ def describe(payment: Payment, network: Network) -> str:
     if (count := len(record.outputs)) > 1:
         return f"{total} to {count:,} payees: {payee} and {count - 1:,} more"
     return f"{total} to {payee}"
+
+
+def explain_equal_rival(rival: Payment) -> str:
+    """Return why a bill is perhaps paid although its payment was not mined; see `PaymentState.equal_rival`."""
+    return (
+        f"payment {rival.short_id}, which was started elsewhere, has paid the same payees and amounts from the same "
+        "coins, so this bill is perhaps paid; only if that was another bill, pay with a new key that replaces nothing"
+    )
 
 
 def summarise(payment: Payment, network: Network) -> str:

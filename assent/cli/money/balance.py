@@ -16,7 +16,9 @@ from assent._client.books.channel_rows import TITLES
 from assent._client.books.channels import ChannelFunds
 from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
+from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.channel_history import LightningEntry
+from assent._client.payments.signed_elsewhere import info_elsewhere, signed_elsewhere
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
 from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
@@ -165,6 +167,10 @@ def history(call: Call, *, wallet: str) -> None:
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         warn_of_stale_channels(call, synced)
+        look_for_payments(None, synced)
+        for spend in signed_elsewhere(synced):
+            info = info_elsewhere(synced, spend)
+            call.output.talk(f"{call.output.amounts(info.summary)}: {info.explanation}", Level.WARNING)
         _print_history(call.output, holdings.history(synced), holdings.freshness(synced))
 
 

@@ -7,17 +7,21 @@ from collections.abc import Iterator, Sequence
 import click
 
 from assent._client import holdings
+from assent._client.client_device import reject_viewer
+from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import RULED_OUT, msats
+from assent._client.session import ClientSession
 from assent._client.signing.awaited_words import awaited_line, is_only_delay
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
+from assent._client.state import SyncedWallet
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_channels
-from assent.cli.client import client_datadir
+from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.cli.money.table import table
@@ -67,21 +71,27 @@ _ORIGINS = {
     metavar="N",
     help="How many of the newest payments to list. An open payment that has a transaction is always listed.",
 )
-def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
+@click.option(
+    "--ask-coordinators",
+    is_flag=True,
+    help="On a client, ask the coordinators too for payments that were signed elsewhere. This needs the passphrase.",
+)
+def payments(call: Call, *, name: str, wallet: str, most: int, ask_coordinators: bool) -> None:
     """List the wallet's payments with their status, newest last, or show one in full.
 
     ID is a payment's id, the id of one of its requests or transactions, their first digits, or its key. An approver's
-    device asks the first device, which needs the passphrase.
+    device asks the first device, which needs the passphrase. A client also lists the unconfirmed payments that were
+    signed for other clients, as far as its own node knows them or a coordinator has listed them before.
 
     \b
     Examples:
       assent payments
       assent payments 3f2a9c --json
     """
-    show_payments(call, name, wallet, most)
+    show_payments(call, name, wallet, most, asks_all=ask_coordinators)
 
 
-def show_payments(call: Call, name: str, wallet: str, most: int) -> None:
+def show_payments(call: Call, name: str, wallet: str, most: int, *, asks_all: bool = False) -> None:
     """Print the payment `name`, or else the newest `most` and the open ones."""
     if relayed := read_config(call.locate()).role == "person":
         from assent._client.approver.service import read_payments
@@ -95,7 +105,7 @@ def show_payments(call: Call, name: str, wallet: str, most: int) -> None:
 
         listed, trouble = fetch_payments(first_device(call, wallet), name, most)
     else:
-        listed, trouble = _read_payments(call, wallet, name, most)
+        listed, trouble = _read_payments(call, wallet, name, most, asks_all=asks_all)
     facts = {"online": not trouble, "trouble": trouble}
     if trouble:
         call.output.talk(
@@ -108,9 +118,24 @@ def show_payments(call: Call, name: str, wallet: str, most: int) -> None:
         call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
 
 
-def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[PaymentInfo], str]:
+def _unlocked(call: Call, wallet: SyncedWallet) -> ClientSession:
+    party = wallet.ledger.party
+    assert party is not None  # the wallet is a client's
+    reject_viewer(party)
+    keys = terminal_keys(party) if call.passphrase.asks else None
+    keys = keys or party.keys(call.unlock(party.datadir))
+    return ClientSession(call.output.report, party, keys, wallet.ledger.client_wallets())
+
+
+def _read_payments(
+    call: Call, wallet: str, name: str, most: int, *, asks_all: bool
+) -> tuple[list[PaymentInfo], str]:
     with named_wallet(call.output.report, client_datadir(call), wallet, name or None) as synced:
         holdings.resend(synced)
+        if not look_for_payments(_unlocked(call, synced) if asks_all else None, synced) and not name:
+            call.output.talk(
+                "other clients' unconfirmed payments may be missing; --ask-coordinators fetches them"
+            )
         listed = [find_payment(synced, name)] if name else list(list_payments(synced, most))
         if synced.ledger.index.channels.requested():
             warn_of_stale_channels(call, synced)
@@ -135,7 +160,13 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         for payment in listed
         if payment.status is Status.AWAITING_APPROVAL and payment.explanation
     )
-    return "\n".join((rows, *waiting))
+    elsewhere = (
+        f"{payment.id[:12]}: {one_line(payment.explanation)}"
+        for payment in listed
+        if payment.explanation
+        and (payment.perhaps_paid or (payment.origin is Origin.CHAIN and payment.status in OPEN))
+    )
+    return "\n".join((rows, *waiting, *elsewhere))
 
 
 def _purpose(output: Output, payment: PaymentInfo) -> str:
@@ -147,7 +178,11 @@ def _purpose(output: Output, payment: PaymentInfo) -> str:
 def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = False) -> str:
     """Return everything about one payment, one fact on each line. `is_relayed` means that this is no client."""
     lines = list(_lines(output, payment))
-    if payment.status in OPEN and payment.status is not Status.BROADCAST:
+    if (
+        payment.status in OPEN
+        and payment.status is not Status.BROADCAST
+        and payment.origin is not Origin.CHAIN
+    ):
         where = " on the first device, or the one that started it," if is_relayed else ""
         cancel = f"`assent cancel {payment.id[:12]}`{where} stops it earlier"
         lines.append(("expires", f"{local_date(payment.deadline_ms)}; {cancel}"))

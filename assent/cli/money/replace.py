@@ -1,4 +1,4 @@
-"""`assent bump`, `cancel` and `consolidate`: replace an unconfirmed payment, or merge the wallet's own coins."""
+"""`assent bump`, `cancel`, `finish` and `consolidate`: act on an unconfirmed payment, or merge the wallet's coins."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.paying import settle_cancel, start_bump, start_cancel, start_payment
+from assent._client.paying import settle_cancel, start_bump, start_cancel, start_finish, start_payment
 from assent._client.payments.order import Order
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
@@ -17,7 +17,7 @@ from assent.cli.money.results import print_payment
 from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import DraftCancel
 
-__all__ = ["bump", "cancel", "consolidate"]
+__all__ = ["bump", "cancel", "consolidate", "finish"]
 
 
 @click.command()
@@ -134,6 +134,31 @@ def cancel(
     ):
         plan = start_cancel(command, txid, wanted_fee, on_chain=on_chain, intent=intending)
         print_payment(call.output, settle_cancel(command, plan))
+
+
+@click.command()
+@common
+@passphrase_options
+@click.argument("name", metavar="ID")
+@wallet_option
+@click.option(
+    "--again", is_flag=True, help="Broadcast it although an equal payment is open, or was paid since."
+)
+@wait_option
+@yes_option
+def finish(call: Call, *, name: str, wallet: str, again: bool, wait: str, yes: bool) -> None:
+    """Broadcast a payment that another client had signed.
+
+    ID is from `assent payments`, which lists such payments, also those of this client from before a restore.
+    Check first that the bill is still due: that client may have withdrawn the payment. `assent cancel ID` rules it out.
+
+    \b
+    Examples:
+      assent finish 3f2a9c
+    """
+    wait_s = duration_s(wait, "--wait", zero=True)
+    with paying(call, wallet, wait_s=wait_s, confirms=not yes, replacing=True, payment=name) as command:
+        print_payment(call.output, command.settle(start_finish(command, name, again=again)))
 
 
 @click.command()

@@ -11,7 +11,12 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.errors import perhaps_paid
 from assent._client.payments.following import synced_earlier, wallet_beside
 from assent._client.payments.order import Order, output_of
-from assent._client.payments.other_clients import check_not_repeated, look_at_other_clients
+from assent._client.payments.other_clients import (
+    check_not_repeated,
+    equal_notices,
+    look_at_other_clients,
+    spends_elsewhere,
+)
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import forecast
@@ -63,6 +68,10 @@ def _check_transactions(command: PaymentCommand, half: Order) -> None:
                 raise
             look_at_other_clients(command.unlocked(), wallet)
             check_not_repeated(wallet, half)
+            for notice in (
+                equal_notices(wallet, spends_elsewhere(wallet), half.fingerprint) if half.key else ()
+            ):
+                command.wallet.progress(notice)
 
 
 def check_with_members(command: PaymentCommand, invoice: Invoice) -> None:
