@@ -21,6 +21,7 @@ from cluster.coordinator.rejections import may_cover
 from cluster.coordinator.send_queues import SendQueues
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, Backoff
+from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_VOTES, Activity, ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
@@ -43,7 +44,6 @@ from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import check_person_about, read_person
-from cluster.protocol.requests.rejections import RejectionStore
 from cluster.protocol.roster.roster import Roster
 
 MAX_REPLIES = 16

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 
 from cluster.coordinator.job import Job
 from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.rejection_sync import RejectionSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -14,7 +15,6 @@ from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.precedents import paid_outputs
-from cluster.protocol.requests.rejections import RejectionStore
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -11,11 +11,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff, RateLimit, transfer_ms
+from cluster.protocol.machine.rejection_store import Rejection, RejectionStore, check_passed, reply_id
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.people import MAX_OFFERED, MAX_PASSED_REPLIES, PassedReply, Rejections
-from cluster.protocol.requests.rejections import Rejection, RejectionStore, check_passed, reply_id
 from cluster.protocol.roster.roster import Roster
 
 REJECTIONS_REVISION = 10

@@ -6,13 +6,13 @@ which nodes have it. The coordinator can withhold a reply, but cannot forge it, 
 
 from __future__ import annotations
 
+from cluster.protocol.machine.rejection_store import Rejection
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, PersonReceipt, SignedMessage
 from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.requests.approvals import check_person_about, read_person
-from cluster.protocol.requests.rejections import Rejection
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from itertools import chain, islice
 
+from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
 from cluster.protocol.messages.kinds import SignedMessage
@@ -24,7 +25,6 @@ from cluster.protocol.requests.precedents import (
     most_telling,
     payments_in,
 )
-from cluster.protocol.requests.rejections import RejectionStore
 from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, repeat_code
 from cluster.protocol.requests.request_store import Trace
 from cluster.protocol.requests.subject import Subject, parse_request

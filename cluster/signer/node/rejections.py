@@ -11,6 +11,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.rejection_store import KeptReply, Rejection
 from cluster.protocol.machine.rejection_sync import RejectionSync
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, stored_message
@@ -18,7 +19,6 @@ from cluster.protocol.messages.kinds import Kind, Request
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.rejections import KeptReply, Rejection
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -320,7 +320,7 @@ def test_a_request_that_a_node_cannot_read_covers_every_payee_until_it_can():
 
 def test_many_go_in_several_messages_and_one_too_many_covers_every_payee(monkeypatch):
     monkeypatch.setattr("cluster.protocol.machine.rejection_sync.MAX_PASSED_REPLIES", 2)
-    for module in ("protocol.requests.rejections", "signer.node.refused_payees"):
+    for module in ("protocol.machine.rejection_store", "signer.node.refused_payees"):
         monkeypatch.setattr(f"cluster.{module}.MAX_REFUSALS", 2)
     firm = Firm()
     for coins in "wxyz":
