@@ -166,6 +166,7 @@ class Coordinator:
             self.policies.has_backlog,
             self.payees.has_backlog,
             self.people.has_backlog,
+            self.rejections.has_backlog,
             self.refusals.has_backlog,
             self._closing.has_backlog,
             self.running_freezes.has_backlog,

@@ -44,6 +44,7 @@ class RejectionKeeper(Part):
         self._wallets = wallets
         self._look_again = look_again
         self._fetch_until_ms: dict[bytes, int] = {}
+        self._wall_ms = 0
         self.store = RejectionStore()
         self.sync = RejectionSync(roster, self.store, self._is_member, CLOCK_SKEW_MS)
 
@@ -58,6 +59,10 @@ class RejectionKeeper(Part):
             return True
         lacked = (kept.refusal for kept in self.sync.unconfirmed(node, now.wall_ms))
         return any(may_cover(reply.passed.request, reply.body.spend_id, job.subject) for reply in lacked)
+
+    def has_backlog(self, node: bytes) -> bool:
+        """Return True if a node has yet to confirm a standing rejection."""
+        return bool(self.sync.unconfirmed(node, self._wall_ms))
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Take a node's offer, replies or confirmations. The node may then complete a quorum."""
@@ -76,6 +81,7 @@ class RejectionKeeper(Part):
 
     def tick(self, turn: Turn) -> int | None:
         """Offer each node the rejections that it has not confirmed."""
+        self._wall_ms = turn.now.wall_ms
         return self.sync.offer(turn)
 
 

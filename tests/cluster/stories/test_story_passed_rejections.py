@@ -13,7 +13,7 @@ from worlds.wire import honest
 
 from cluster.protocol.messages.codec import header_of, seal_message, stored_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.people import PassedReply, Rejections
+from cluster.protocol.messages.people import PassedReply, PersonRelay, Rejections
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import AddressesUsed, ClockConfirmed
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -352,3 +352,36 @@ def test_nothing_is_sent_once_all_have_it():
     firm.world.hook = lambda envelope: sent.append(envelope.kind) or [envelope]
     firm.world.run(ms=20_000)
     assert Kind.REJECTIONS not in sent and not codes(firm.world)
+
+
+def test_a_node_has_not_caught_up_until_it_has_them():
+    firm = Firm()
+    firm.missed()
+    firm.lose_kinds(Kind.REJECTIONS)
+    firm.come_back()
+    for is_caught_up in (False, True):
+        firm.world.run(ms=20_000)
+        assert firm.world.node("node1").catch_up.may_ripen(HOUR_MS) is is_caught_up
+        firm.world.hook = honest
+
+
+@pytest.mark.parametrize("replayed", [Kind.PERSON_RELAY, Kind.REJECTIONS])
+def test_a_rejection_that_arrives_another_way_after_it_was_taken_back_binds_nothing(replayed):
+    firm = Firm()
+    first = firm.pay()
+    firm.lose_kinds(Kind.PERSON_RELAY, Kind.REJECTIONS)
+    for yes in (False, True):
+        firm.approve(first, "ann", yes=yes)
+    firm.lose_kinds(replayed)
+    firm.world.run(ms=30_000)
+    firm.stop("ann", "node0")
+    rejection, _ = firm.kept("coord")
+    body = (
+        Rejections((), (), (), (rejection,)) if replayed is Kind.REJECTIONS else PersonRelay(rejection.reply)
+    )
+    ids = {"wallet_id": firm.wallet.wallet_id, "request_id": first.subject.request_id}
+    EvilCoordinator(firm.world).tell("node1", replayed, body, **ids)
+    tickets = firm.world.node("node1").signing.tickets
+    assert tickets.whole[first.subject.request_id].live
+    assert not tickets.precedents.refusals_of(first.subject)
+    assert len(firm.kept("node1")) == 2
