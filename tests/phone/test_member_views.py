@@ -13,6 +13,7 @@ from handset.viewer import SOLO
 from worlds.forging import Forger
 from worlds.members import DAY_MS
 from worlds.rivals import rival_links
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import COORDINATOR
 from cluster.io.storage.datadir import DataDir
@@ -74,7 +75,7 @@ def test_a_phone_that_confirmed_a_losing_change_offers_to_confirm_the_winner(han
     phone.press("Members")
     phone.reads("confirmed the one that lost")
     phone.press("Confirm this list")
-    phone.page.get_by_text("confirmed the one that lost").wait_for(state="detached")
+    eventually(lambda: "confirmed the one that lost" not in phone.text)
     assert world.key("phone") not in world.board("phone").history.unacknowledged()
 
 
