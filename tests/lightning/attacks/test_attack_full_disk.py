@@ -161,8 +161,9 @@ def test_a_full_member_is_not_called_asleep():
     assert totals_of(world.status(), 3).warnings[0].code == "members-asleep"
 
 
-def test_members_hear_of_each_others_disks():
-    world = Unhosted(2, 3).accept()
+@pytest.mark.parametrize("rules", [3, 4])
+def test_members_hear_of_each_others_disks(rules):
+    world = Unhosted(2, 3, rules=rules).accept()
     world.listen("node0")
     measure(world, FULL, "node2")
     assert "node2" in own_findings(world, "node0")["channel-disk-low"].text
