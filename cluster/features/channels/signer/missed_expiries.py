@@ -13,6 +13,8 @@ from cluster.features.channels.signer.claiming import Claiming
 from cluster.features.channels.signer.decisions import TipSeen
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.own_closes import ASLEEP_MS
+from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from lightning.htlc_deadlines import GRACE_BLOCKS, payment_expiries
 from lightning.log.failing import paying_channels
@@ -28,6 +30,7 @@ class MissedExpiries:
         self._first_tip: float = inf
         self._first_state: State | None = None
         self._followed_tip: int | None = None
+        self._clock_offset_ms: float = inf
 
     def note_acknowledged(self, state: State) -> None:
         """Take the state after a new entry. The first of a run proves nothing, since a host's copy may hold it."""
@@ -36,6 +39,7 @@ class MissedExpiries:
 
     def tick(self, turn: Turn) -> None:
         """Store the tip when a payment passes its expiry or its grace while this member runs."""
+        self._follow_clock(turn.now)
         sight = self._claiming.fresh_sight(turn.now)
         # A backend that is still catching up would show the missed blocks as new ones.
         if sight is None or self._gate.on_chain is None or sight.tip == self._followed_tip:
@@ -48,6 +52,14 @@ class MissedExpiries:
                 self._followed_tip = None  # a newer commitment can come before the next block
             elif self._has_unstored(key, sight.tip):
                 self._decisions.store(TipSeen(key, sight.tip), turn)
+
+    def _follow_clock(self, now: Now) -> None:
+        """Begin a new run if the wall clock jumps ahead: the machine slept, or started with the time of its copy."""
+        before_ms, self._clock_offset_ms = self._clock_offset_ms, now.wall_ms - now.monotonic_ms
+        if self._clock_offset_ms - before_ms > ASLEEP_MS:
+            outlook = self._claiming.look()  # it may still count as fresh, so the run begins at the next tip
+            self._followed_tip = None if outlook is None else outlook.sight.tip
+            self._first_tip, self._first_state = inf, None
 
     def is_missed(self, channel_id: bytes) -> bool:
         """Return True if no payment of ours may force this channel's exit."""

@@ -9,7 +9,10 @@ from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.admin.hosted import hosted_health
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.protocol.requests import EXIT_HELD
+from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.protocol.machine.step import Now
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
+from lightning.log.closing_duty import MUTUAL_BLOCKS
 from lightning.log.steps import Take
 from lightning.revocation import STATE_OLD
 from tests.cluster.features.channels.host.test_outdated_state import Restored
@@ -43,6 +46,10 @@ class Paying(Restored):
         assert self.settle_orders(self.held)[0].preimage
         self.wait(lambda: self.peer.is_quiet)
         return self.start_at(self.blocks.tip + WEEK_BLOCKS, copies)
+
+    def correct_clocks(self):
+        self.now = Now(self.now.wall_ms + WEEK_BLOCKS * 600_000, self.now.monotonic_ms)
+        self.run(ms=6_000)
 
     def assert_exit(self):
         assert self.run(lambda: self.blocks.mempool, ms=30_000)
@@ -113,3 +120,36 @@ def test_a_receipt_in_the_same_channel_forces_the_exit_all_the_same():
     world.wait(lambda: world.hosted().parts.records.state.accepted)
     world.start_at(world.expiry + WEEK_BLOCKS).assert_exit()
     assert world.member("node0").expiries.is_missed(world.channel_id)
+
+
+@pytest.mark.parametrize("first_blocks", [0, 1], ids=["at once", "by a backend that catches up"])
+def test_a_copy_that_starts_with_its_old_clock_and_chain_holds_the_exit_too(first_blocks):
+    world = Paying()
+    world.start_at(world.blocks.tip).run(ms=20_000)
+    world.correct_clocks()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(FundingGate, "on_chain", None)  # as when the newest block is too old
+        world.mine(first_blocks)
+    world.mine(world.expiry + WEEK_BLOCKS - world.blocks.tip)
+    world.assert_no_exit()
+    assert world.member("node0").expiries.held() == (world.channel_id,)
+
+
+def test_a_jump_of_the_clocks_that_passes_no_expiry_holds_nothing():
+    world = Paying()
+    world.correct_clocks()
+    world.mine()
+    world.run(ms=6_000)
+    world.mine(world.expiry + GRACE_BLOCKS - world.blocks.tip)
+    world.assert_exit()
+
+
+def test_host_and_spare_get_no_commitment_with_one_member_that_does_not_hold():
+    world = Paying(spare=True).restore_after_a_week()
+    world.member("node0").expiries.is_missed = lambda channel_id: False
+    for blocks in (1, MUTUAL_BLOCKS):
+        world.mine(blocks)
+        world.run(ms=45_000)
+    assert [name for name in world.node_names if world.member(name).membership.promises.opened] == ["node0"]
+    assert not world.blocks.mempool
+    assert world.shown().trouble.tag == world.shown(OTHER).trouble.tag == EXIT_HELD
