@@ -17,7 +17,6 @@ from assent._client.channels.invoices import invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
-from assent._client.channels.payments.elsewhere import check_address_half
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.channels.results import Channel, ChannelWallet, RouteHint
@@ -43,6 +42,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_named, on_wallet, wallet_beside
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
+from assent._client.payments.other_half import check_address_half
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.unstored import invoice_bill
 from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt

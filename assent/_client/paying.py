@@ -14,6 +14,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_repeated, synced_earlier
 from assent._client.payments.order import Intending, Order
+from assent._client.payments.other_half import check_invoice_half
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo, PaymentResult
@@ -59,10 +60,7 @@ def start_payment(command: PaymentCommand, order: Order) -> Plan:
 def pay_order(command: PaymentCommand, order: Order, *, until_confirmed: bool = True) -> PaymentResult:
     """Start a payment, or follow the one that the order repeats in whichever wallet, while the command waits."""
     command.bill = order
-    if order.links:
-        from assent._client.channels.payments.elsewhere import check_invoice_half
-
-        check_invoice_half(command, order)
+    check_invoice_half(command, order)
     with at_repeated(command, order) as holder:
         return holder.settle(start_payment(holder, order), until_confirmed=until_confirmed)
 

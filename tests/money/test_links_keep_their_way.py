@@ -70,6 +70,8 @@ def made(tmp_path_factory):
 
 @pytest.fixture
 def purse(made, monkeypatch, capsys):
+    # The coordinator still lists the requests of earlier tests, which would hold this copy of the client.
+    monkeypatch.setattr("assent._client.payments.command.ask_for_missed", lambda *_: True)
     return funded(*made, monkeypatch, capsys)
 
 
@@ -233,7 +235,7 @@ def test_an_invoice_that_the_members_know_as_paid_has_no_outcome(purse, monkeypa
         assert "repeat" not in refused["error"]["text"]
     assert events(purse)[-1].payment.perhaps_paid
     purse.lose_database()
-    monkeypatch.setattr("assent._client.channels.payments.elsewhere.forecast", lambda *_: ((), "silent"))
+    monkeypatch.setattr("assent._client.payments.other_half.forecast", lambda *_: ((), "silent"))
     assert refusal(pay(purse, link, *FEE)) == PERHAPS
     assert pay(purse, invoice_in(link), "--via", "swap")["outcome"] is None
     assert sent(purse) == (0, SMALL)
@@ -261,6 +263,14 @@ def test_a_paid_invoice_is_recognised_beside_another_reason_to_refuse_it(tmp_pat
     for name in cluster.node_names:
         cluster.answer(name, Freeze(cluster.wallet.wallet_id))
     assert refusal(pay(purse, invoice)) == PERHAPS
+
+
+def test_a_restored_client_does_not_pay_a_mined_link_through_the_channel(purse):
+    link = link_for(purse, SMALL)
+    pay(purse, link, *FEE)
+    purse.node.confirm()
+    forget()
+    assert (pay(purse, link)["outcome"], sent(purse)) == ("already_paid", (0, 0))
 
 
 def test_a_swap_of_an_invoice_that_the_nodes_know_as_paid_has_no_outcome(purse):
@@ -318,7 +328,7 @@ def test_a_second_client_does_not_pay_a_link_that_went_through_the_channel(offic
 def test_a_second_client_does_not_pay_a_link_that_went_on_chain(office):
     first, second = office
     link = link_for(first, SMALL)
-    assert pay(first, link, *FEE)["outcome"] == "paid"
+    txid = pay(first, link, *FEE)["txid"]
     laptop = second()
     for options in ((), FEE, ("--wallet", "channels"), ("--via", "swap")):
         assert refusal(pay(laptop, link, *options)) == ("signed-at-other-client", "pending")
@@ -326,6 +336,7 @@ def test_a_second_client_does_not_pay_a_link_that_went_on_chain(office):
     first.node.confirm()
     assert (pay(laptop, link)["outcome"], sent(first)) == ("already_paid", (0, 0))
     assert pay(laptop, link_for(first, SMALL, address=FRIEND))["via"] == "channel"
+    assert pay(laptop, link, "--key", "own", "--dry-run")["via"] == "channel" and txid in laptop.said
 
 
 # A link that names another person's invoice or offer.

@@ -18,6 +18,7 @@ from assent._client.payments.errors import (
     check_no_equal_rival,
     frozen_coin_advice,
     key_reused,
+    paired_by_link,
     perhaps_paid,
     refused_before,
 )
@@ -171,14 +172,8 @@ def _paired(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterError
     payment, network = earlier.payment, wallets[earlier.wallet].book.wallet.network
     # A token may be limited to another wallet.
     paid = "" if order.origin is Origin.TOKEN else f" ({describe(payment, network)})"
-    error = Refused(
-        f"payment {payment.short_id} of wallet {earlier.wallet}{paid} is for a link that also named this "
-        f"{'payee' if order.source_name else 'invoice'}, but anybody can write such a link; nothing was paid now, "
-        "so ask the payee whether that payment was to them",
-        code="named-in-paid-link",
-    )
-    error.facts = {"outcome": None, "link_payment": payment.id.hex()}
-    return error
+    named = "payee" if order.source_name else "invoice"
+    return paired_by_link(f"payment {payment.short_id} of wallet {earlier.wallet}{paid}", named)
 
 
 def _used_hash() -> ClusterError:

@@ -16,7 +16,6 @@ from assent._client.channels.payments.choosing import (
     prefers_invoice,
     quote,
 )
-from assent._client.channels.payments.elsewhere import check_address_half
 from assent._client.channels.payments.orders import channel_order
 from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
@@ -24,6 +23,7 @@ from assent._client.payees import PayeeList
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import on_wallet, synced_earlier
 from assent._client.payments.order import Order
+from assent._client.payments.other_half import check_address_half
 from assent._client.payments.results import PaymentResult
 from assent._client.payments.wording import msats
 from assent.cli.call import Call

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
-from assent._client.channels.overview import channel_wallet_ids
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.bills import payments_of_invoice
 from assent._client.payments.command import PaymentCommand
@@ -27,6 +24,7 @@ from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import read_once
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.channel_tags import INVOICE_TWICE
 from taproot import Invoice
@@ -43,7 +41,8 @@ def check_address_half(command: PaymentCommand, order: Order) -> None:
         return
     [link] = order.links
     half = Order(PaymentKind.PAY, (output_of(link.script, link.sats),), again=order.again, key=order.key)
-    _check_transactions(command, replace(half, key=None) if order.is_key_random else half)
+    # A sole client may have been restored from a copy, which only the chain shows.
+    _check_transactions(command, half, _shared_wallets(command) or [command.wallet.known.wallet.charter.name])
 
 
 def check_invoice_half(command: PaymentCommand, order: Order) -> None:
@@ -51,22 +50,28 @@ def check_invoice_half(command: PaymentCommand, order: Order) -> None:
     if len(order.links) != 1 or synced_earlier(command.wallet, order) is not None:
         return
     invoice = order.links[0].invoice
-    _check_transactions(command, Order(PaymentKind.INVOICE, reference=invoice.payment_hash, key=order.key))
+    half = Order(PaymentKind.INVOICE, reference=invoice.payment_hash, key=order.key)
+    _check_transactions(command, half, _shared_wallets(command))
     check_with_members(command, invoice)
 
 
-def _check_transactions(command: PaymentCommand, half: Order) -> None:
+def _shared_wallets(command: PaymentCommand) -> list[str]:
     ledger = command.wallet.ledger
     is_shared = ledger.party is not None and ledger.party.need_roster().has_had_several_clients
     book = ledger.client_wallets()
-    for name in list(book.wallets) if is_shared or book.has_forgotten else ():
+    return list(book.wallets) if is_shared or book.has_forgotten else []
+
+
+def _check_transactions(command: PaymentCommand, half: Order, names: list[str]) -> None:
+    for name in names:
         with wallet_beside(command.wallet, name) as wallet:
             try:
                 wallet.sync()
             except ClusterError as error:
                 error.facts = {**error.facts, "outcome": None}
                 raise
-            look_at_other_clients(command.unlocked(), wallet)
+            if _shared_wallets(command):
+                look_at_other_clients(command.unlocked(), wallet)
             check_not_repeated(wallet, half)
             for notice in (
                 equal_notices(wallet, spends_elsewhere(wallet), half.fingerprint) if half.key else ()
@@ -80,7 +85,7 @@ def check_with_members(command: PaymentCommand, invoice: Invoice) -> None:
         if any(own.payment.lockups for own in payments_of_invoice(wallets, invoice)):
             return  # a node remembers a signed lockup even after its cancellation or refund
     book = command.wallet.ledger.client_wallets()
-    for name in channel_wallet_ids(book):
+    for name in [name for name, entry in book.wallets.items() if is_channel_wallet(entry.charter)]:
         if members := _objecting(command.unlocked(), KnownWallet.of(wallet_of(book, name)).wallet, invoice):
             raise perhaps_paid(f"refused by {', '.join(members)} ({INVOICE_TWICE})")
 
