@@ -118,6 +118,7 @@ def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(ow
         assert read_config(owners.datadir("desk").beside("client")).allow_mainnet
         owners.use("desk", core)
         assert owners("desk", "balance")["online"]
+        assert owners("desk", "receive", "--key", "order-1", exits=4)["error"]["code"] == "programs-held"
 
     recover(owners, "home")
     restored = DataDir(owners.root / "new" / "home", "mainnet")

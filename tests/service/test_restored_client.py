@@ -2,6 +2,7 @@
 
 import io
 import shutil
+from pathlib import Path
 
 import pytest
 from worlds.homely import PASS
@@ -15,8 +16,9 @@ from assent._client.payments.results import outcome_of
 from assent._device.monitoring.checks import _service_faults
 from assent.cli.commands import run
 from assent.service.status import StatusBoard
+from chain.source import ChainTx
 from cluster.protocol.messages.kinds import Kind
-from taproot import Network, script_to_address
+from taproot import Network, Payment, WalletPath, build_psbt, script_to_address
 
 TO = script_to_address(RESCUE, Network.REGTEST)
 NOW = ("--fee", "2sat/vB", "--wait", "0s")
@@ -175,6 +177,45 @@ def test_a_held_payment_can_be_withdrawn_but_is_not_called_unpaid(pocket):
         ["confirmed", "withdrawn", "confirmed"],
         [1, 3],
     )
+
+
+def test_a_revocation_before_the_first_sync_does_not_leave_a_paid_payment_unpaid(pocket):
+    pocket.queue_and_copy(1)
+    pocket.work()
+    pocket.restore()
+    pocket("token", "revoke", "shop")
+    pocket("balance")
+    assert pocket.outcomes(1) == ["pending"]
+    pocket.resume("--accept-matches")
+    assert pocket.outcomes(1) == ["already_paid"]
+
+
+def test_a_psbt_that_this_client_had_signed_holds_nobody(pocket):
+    with pocket.program() as (wallet, _):
+        coins = [held.coin for held in wallet.book.coins()]
+    payments = [Payment(script_of(1), 10_000)]
+    psbt = build_psbt(
+        pocket.wallet.public, coins=coins, payments=payments, fee_sats=400, change=WalletPath(1, 0)
+    )
+    Path("bill.psbt").write_bytes(psbt)
+    signed = pocket("sign", "bill.psbt", *PASS)
+    pocket.node.confirm(ChainTx.read(bytes.fromhex(signed["transaction"])))
+    assert ([payment["origin"] for payment in pocket.payments()], pocket.held()) == (["chain"], [])
+
+
+@pytest.mark.parametrize(("command", "paid"), [("finish", 1), ("cancel", 0)])
+def test_a_missed_transaction_that_the_owner_takes_over_pays_only_if_it_is_mined(pocket, command, paid):
+    pocket.queue_and_copy(1)
+    pocket.work(0)
+    txid = pocket.info(1).txid
+    pocket.node.pool.clear()
+    pocket.restore()
+    pocket("payments", "--ask-coordinators", *PASS)
+    assert pocket.held() == [("unrecorded-request", 1)]
+    pocket(command, txid, "--wait", "0s", *PASS)
+    pocket.node.confirm()
+    pocket.resume("--paid", "w1", fails=0 if paid else 2)
+    assert len(pocket.payees(mined=True)) == pocket.outcomes(1).count("already_paid") == paid
 
 
 def test_one_spend_does_not_pay_two_equal_bills(pocket):

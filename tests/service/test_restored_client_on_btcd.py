@@ -72,7 +72,7 @@ def restore_after_the_queue_is_mined(wallet, cluster, api, copy):
 def pay_from_the_office(wallet, cluster):
     config = DataDir(cluster.datadir("office"), "regtest").config_file
     config.write_text(f"{config.read_text()}chain: {wallet.node.where}\n")
-    cluster.run("office", "wallet", "take", wallet.name, passphrase=True).need()
+    cluster.run("office", "wallet", "take", wallet.name, "--yes", passphrase=True).need()
     pay = ("pay", FRIEND, "15000sat", "--fee", "2sat/vB", "--wait", "0s", "--key", "own")
     assert cluster.run("office", *pay, passphrase=True).need()["outcome"] == "paid"
     wallet.node.mine(1)

@@ -1,1 +1,1 @@
-"""Finds out whether a client has missed payments, and lets its owner end the hold that follows."""
+"""Shows what a held client has missed, and lets its owner end the hold."""

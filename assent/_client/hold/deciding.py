@@ -154,7 +154,8 @@ def _paid_records(spend: UnrecordedSpend, payments: Sequence[Payment], now_ms: i
     else:
         payer_id = os.urandom(16)
         records += _batch_records(payer_id, imported.record, spend, payments)
-    return [*records, replace(imported.attempts[0].record, payments=(payer_id,))]
+    mined = next(attempt for attempt in imported.attempts if attempt.txid == spend.txid)
+    return [*records, replace(mined.record, payments=(payer_id,))]
 
 
 def _batch_records(

@@ -167,7 +167,8 @@ def _spends(ledger: Ledger, after_number: int) -> Iterator[UnrecordedSpend]:
     later = "SELECT txid FROM payment_record p CROSS JOIN payment_attempt ON payment = id WHERE p.number > ?"
     for txid in dict.fromkeys([*missed, *(txid for (txid,) in book.rows(later, after_number))]):
         owner = index.load(index.owner(txid) or b"")
-        imported = owner if owner is not None and owner.is_imported else None
+        # A transaction that the owner has taken over can have a cancellation, which pays nobody.
+        imported = owner if owner and owner.is_imported and txid in (a.txid for a in owner.paying) else None
         confirmed = imported if book.state(txid) is OnChain.CONFIRMED else None
         if txid in missed:
             yield UnrecordedSpend(txid, missed[txid].outputs, confirmed, missed[txid].at_ms)

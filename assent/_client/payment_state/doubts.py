@@ -25,6 +25,7 @@ __all__ = [
     "open_bills",
     "owed_outputs",
     "pays_any",
+    "stopped_bills",
 ]
 
 Outputs = tuple[tuple[bytes, int], ...]
@@ -50,6 +51,12 @@ SELECT body FROM payment_record WHERE stop IS NULL AND id IN (
 def open_bills(book: WalletDb) -> list[PaymentRecord]:
     """Return the payments that a hold can concern. A batch stands for its members."""
     return _bills(body for (body,) in book.rows(_OPEN))
+
+
+def stopped_bills(book: WalletDb) -> list[PaymentRecord]:
+    """Return the stopped payments that nothing replaces, and whose result no sync has recorded as final."""
+    query = "SELECT body FROM payment_record WHERE NOT is_closed AND stop IS NOT NULL AND NOT is_replaced"
+    return _bills(body for (body,) in book.rows(query))
 
 
 def _bills(bodies: Iterable[bytes]) -> list[PaymentRecord]:
@@ -90,6 +97,7 @@ def index_released(db: Connection, entry: PaymentReleased) -> None:
     """End a payment's hold. The imported payment that has paid it goes, since the next records take its spend."""
     db.execute("DELETE FROM payment_doubt WHERE payment = ?", (entry.payment,))
     db.execute("DELETE FROM payment_record WHERE id = ?", (entry.imported,))
+    db.execute("DELETE FROM payment_attempt WHERE payment = ?", (entry.imported,))
     if entry.imported:  # an attempt of its own opens it again, and a member of a batch stays closed
         db.execute("UPDATE payment_record SET is_closed = 1 WHERE id = ?", (entry.payment,))
 

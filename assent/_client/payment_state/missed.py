@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from assent._client.held_programs import hold_of
-from assent._client.payment_state.doubts import Outputs, is_missed, open_bills, pays_any
+from assent._client.payment_state.doubts import Outputs, is_missed, open_bills, pays_any, stopped_bills
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.records import reading_records
@@ -76,7 +76,8 @@ class MissedSpends:
         begun = self._begin_hold(sign)
         # During a hold, the owner's new payments go on unless this very spend may have paid them.
         bills = [] if self._has_begun_hold else self._bills
-        held = tuple(bill.id for bill in bills if pays_any(outputs, bill))
+        # A payment may have been stopped on this copy, before it could know that it is an old one.
+        held = tuple(bill.id for bill in (*bills, *self._stopped) if pays_any(outputs, bill))
         return [*begun, MissedSpend(self._ledger.now_ms(), txid, outputs, held)]
 
     def _begin_hold(self, sign: BehindSign) -> list[Body]:
@@ -125,6 +126,10 @@ class MissedSpends:
     @cached_property
     def _bills(self) -> list[PaymentRecord]:
         return open_bills(self._ledger.book)
+
+    @cached_property
+    def _stopped(self) -> list[PaymentRecord]:
+        return stopped_bills(self._ledger.book)
 
     @cached_property
     def _last_link_ms(self) -> int:

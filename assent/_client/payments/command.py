@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
-from assent._client.hold.asking import ask_for_missed
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
@@ -17,6 +16,7 @@ from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.errors import perhaps_paid, stop_error
 from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.frozen_coins import find_frozen_coins
+from assent._client.payments.missed_requests import ask_for_missed
 from assent._client.payments.order import Order
 from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
