@@ -84,6 +84,7 @@ nav:
           - guides/recover.md
           - guides/stolen-device.md
           - guides/restore-a-device.md
+          - guides/resume-a-client.md
           - guides/all-devices-lost.md
           - guides/a-restored-disk.md
           - guides/move-to-a-new-wallet.md

@@ -50,6 +50,7 @@ _DETAILS = {
     ReasonCode.DEVICE_REMOVED: "A removed client or till also hands out no address.",
     ReasonCode.SETTINGS_UNUSABLE: "It cannot use `service.yaml`, and pays with the default settings.",
     ReasonCode.HTTP_NOT_LISTENING: "The port may be busy.",
+    ReasonCode.PROGRAMS_HELD: "See [Resume a held client](../guides/resume-a-client.md).",
 }
 
 

@@ -142,7 +142,7 @@ def _lines(review: HoldReview) -> Iterator[str]:
         if payment.paid_by:
             yield f"  matches {', '.join(payment.paid_by)}"
         elif payment.may_be_paid:
-            yield "  may be paid; wait for a block, or ask the payee before you give --unpaid"
+            yield "  may be paid; wait for a confirmation, or ask the payee before you give --unpaid"
         else:
             yield "  matches no listed spend"
 

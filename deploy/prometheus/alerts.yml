@@ -142,6 +142,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} runs without a part of service.yaml."
+      - alert: AssentClientHeld
+        expr: assent_unhealthy_reason{code="programs-held"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} may have missed payments, and waits for its owner."
       - alert: AssentWalletUnreadable
         expr: assent_wallets_readable == 0
         for: 10m

@@ -316,6 +316,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, role: service, name: a, code: http-not-listening}
             exp_annotations: {summary: "The service a runs without a part of service.yaml."}
+  - name: AssentClientHeld
+    interval: 1m
+    input_series:
+      - series: assent_unhealthy_reason{role="service", name="a", code="programs-held"}
+        values: _x10 1+0x20
+    alert_rule_test:
+      - {alertname: AssentClientHeld, eval_time: 14m, exp_alerts: []}
+      - alertname: AssentClientHeld
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: service, name: a, code: programs-held}
+            exp_annotations: {summary: "The service a may have missed payments, and waits for its owner."}
   - name: AssentWalletUnreadable
     interval: 1m
     input_series:
