@@ -34,7 +34,7 @@ class Owners(Devices):
         return str(self.root / name)
 
     def __call__(self, name: str, *words: str, exits: int = 0) -> dict[str, Any]:
-        if words[0] in {"pay", "drill", "client"}:
+        if words[0] in {"pay", "drill", "client", "finish"}:
             words += ("--passphrase-file", self.secret("passphrase", f"the passphrase of {name}"))
         done = self.run(name, *words, "--json")
         assert done.returncode == exits, done.stderr
@@ -118,6 +118,9 @@ def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(ow
         assert read_config(owners.datadir("desk").beside("client")).allow_mainnet
         owners.use("desk", core)
         assert owners("desk", "balance")["online"]
+        [listed] = owners("desk", "payments")["payments"]  # only the node beside it can know this
+        assert (listed["status"], listed["device"]) == ("signed", "home-client")
+        assert owners("desk", "finish", listed["id"], "--wait", "0s")["txid"] == listed["txid"]
         assert owners("desk", "receive", "--key", "order-1", exits=4)["error"]["code"] == "programs-held"
 
     recover(owners, "home")
