@@ -9,6 +9,7 @@ RELEASES = Path(__file__).parents[2] / "build" / "releases"
 LONG = {
     "ASSENT_API_EXAMPLES": "1000",  # Schemathesis' requests to each HTTP route
     "ASSENT_CHANNEL_HISTORIES": "100",  # whose export and balance must add up
+    "ASSENT_COMPANY_HISTORIES": "2000",
     "ASSENT_CHANNEL_KILLS": "10",  # kills in each stage with lnd; `all` is about 750, and `all:2/8` an eighth of them
     "ASSENT_CHANNEL_RECONNECTIONS": "1000",  # by lnd
     "ASSENT_CHANNEL_SEEDS": "1-200",  # simulated channels

@@ -1,6 +1,7 @@
 """Draws the steps of a history from a seed, and runs them on a fresh copy of the machines."""
 
 import os
+from collections import Counter
 from contextlib import contextmanager
 from functools import lru_cache
 from itertools import count
@@ -102,7 +103,16 @@ class Start:
         self._root = root
         with pytest.MonkeyPatch.context() as patch:
             _seed_randomness(patch, "start")
-            self._cluster = lay_down(root, patch, Signers)
+            self._cluster = self._lay_down(patch)
+
+    def _lay_down(self, patch):
+        return lay_down(self._root, patch, Signers)
+
+    def _begin(self, cluster, patch, capsys):
+        return WalletsHistory(Client(cluster, self._root, patch, capsys))
+
+    def _steps_of(self, seed):
+        return steps_of(seed)
 
     @contextmanager
     def history(self, capsys, seed=0):
@@ -113,7 +123,7 @@ class Start:
             self._cluster.random = Random(seed)
             cluster = self._cluster.fork()
             cluster.wait(lambda: cluster.hosted().parts.log.is_working and cluster.connection is not None)
-            history = WalletsHistory(Client(cluster, self._root, patch, capsys))
+            history = self._begin(cluster, patch, capsys)
             try:
                 yield history
             except Exception as error:
@@ -123,6 +133,17 @@ class Start:
     def run(self, capsys, seed):
         """Run one random history, and return the situations that it reached."""
         with self.history(capsys, seed) as history:
-            for step, arguments in steps_of(seed):
+            for step, arguments in self._steps_of(seed):
                 history.take(step, **arguments)
         return history.reached
+
+    def run_many(self, capsys, seeds):
+        """Run histories, print in how many each situation came up, and return those situations."""
+        totals = Counter()
+        for done, seed in enumerate(seeds, 1):
+            totals.update(self.run(capsys, seed))
+            if done % 100 == 0:
+                with capsys.disabled():
+                    print(f"{done} of {len(seeds)} histories")
+        print("\n".join(f"{times:7} {situation}" for situation, times in sorted(totals.items())))
+        return set(totals)

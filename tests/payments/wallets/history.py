@@ -41,15 +41,18 @@ def _code(answer):
 class WalletsHistory:
     """`reached` names the situations that came up, and `story` has the steps with the client's answers."""
 
-    def __init__(self, client):
+    def __init__(self, client, oracle=Oracle):
         self.client, self.cluster, self.bitcoin = client, client.cluster, client.node
-        self.oracle = self.cluster.oracle = Oracle(self.cluster, self.bitcoin)
+        self.oracle = self.cluster.oracle = oracle(self.cluster, self.bitcoin)
         self.cluster.tamper = self.oracle.see_reply
         self.reached, self.story, self.invoices = set(), [], []
         self.current, self._reserve, self._settled_height = SAVINGS, None, 0
         self._invoiced = []
-        with client.opened() as (session, _):
-            self._token = create_token(session.party, client.keys, TokenOrder("shop", (Scope.PAY,))).record
+        self._token = self._new_token()
+
+    def _new_token(self):
+        with self.client.opened() as (session, _):
+            return create_token(session.party, self.client.keys, TokenOrder("shop", (Scope.PAY,))).record
 
     def take(self, step, **arguments):
         """Take one step, and check the promises."""
@@ -236,7 +239,7 @@ class WalletsHistory:
 
     def freeze(self, nodes=3):
         """Let some owners freeze their nodes, without naming a wallet."""
-        for name in self.cluster.node_names[:nodes]:
+        for name in filter(self.cluster.is_on, self.cluster.node_names[:nodes]):
             self.oracle.frozen |= {(name, wallet.wallet_id) for wallet in self.cluster.wallets.values()}
             with suppress(NothingToAnswer):
                 self.cluster.answer(name, Freeze(NO_WALLET))

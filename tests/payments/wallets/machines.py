@@ -72,7 +72,7 @@ class Signers(Hosted, Changing):
     def deliver(self, envelope):
         if self.oracle is not None:
             self.oracle.delivered = envelope
-            if envelope.sender == "client":
+            if envelope.sender in self.clients:
                 self.oracle.see_request(envelope)
         super().deliver(envelope)
 
@@ -81,9 +81,12 @@ class Signers(Hosted, Changing):
         if self.attend is not None:
             self.attend()
 
+    def is_on(self, name):
+        return self.seats[name].machine is not None
+
     def answer_all(self, names, *, yes=True, about=lambda request_id: True):
         """Let the owners of these nodes answer the open questions about payments."""
-        for name in names:
+        for name in filter(self.is_on, names):
             for question in self.node(name).signing.verdicts.questions(self.now.wall_ms):
                 if about(question.subject):
                     self.answer(name, Answer(question.subject, yes, request_number(question.subject)))
@@ -115,7 +118,7 @@ class Client(Purse):
     def type(self, *words):
         """Run a command, which may fail but not crash, and return its JSON."""
         self.capsys.readouterr()
-        unlock = () if words[0] in {"balance", "payments"} else PASS
+        unlock = () if words[0] in {"balance", "payments", "service"} else PASS
         code = run([*words, "--datadir", "client", "--json", "--debug", *unlock])
         out, self.said = self.capsys.readouterr()
         assert code != 1, f"crash: {self.said}"

@@ -27,6 +27,7 @@ class Bill:
 
     If `is_keyed`, all its orders have one key, or retry the payment of the key before. Otherwise all name its invoice.
     `is_given_up` means that the client has called it unpaid for good, and that nobody has ordered it since.
+    `most_times` is above 1 once it was ordered by a client that could not know of its earlier orders.
     """
 
     name: str
@@ -39,6 +40,7 @@ class Bill:
     keys: list[str] = field(default_factory=list)
     last_order: dict = field(default_factory=dict)
     is_given_up: bool = False
+    most_times: int = 1
 
 
 class _Receipts(list):
@@ -162,7 +164,7 @@ class Oracle:
     def check(self):
         for bill in self.bills:
             most = self.most_paid(bill)
-            assert most <= 1, f"1: {bill.name} can be paid twice"
+            assert most <= bill.most_times, f"1: {bill.name} can be paid twice"
             assert not (most and bill.is_given_up), f"2: {bill.name} was called unpaid, and can be paid"
         if self.cluster.peer.is_quiet:
             counted_msat = self._first_msat + self.received.total() - sum(msat for _, msat in self._receipts)

@@ -71,14 +71,8 @@ def start(tmp_path_factory):
 @pytest.mark.slow
 @pytest.mark.patient
 def test_the_promises_hold(start, capsys):
-    totals = Counter()
-    for done, seed in enumerate(range(FIRST, FIRST + HISTORIES), 1):
-        totals.update(start.run(capsys, seed))
-        if done % 100 == 0:
-            with capsys.disabled():
-                print(f"{done} of {HISTORIES} histories")
-    print("\n".join(f"{count:7} {situation}" for situation, count in sorted(totals.items())))
-    assert HISTORIES < 20 or EXPECTED - totals.keys() == set()
+    reached = start.run_many(capsys, range(FIRST, FIRST + HISTORIES))
+    assert HISTORIES < 20 or EXPECTED - reached == set()
 
 
 @pytest.mark.slow
