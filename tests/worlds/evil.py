@@ -30,6 +30,7 @@ from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.scheme_table import SCHEMES
 from cluster.signer.node.owner_commands import Answer
+from policy.judging.tags import WAIT
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
 UNASKED = {Kind.HELLO, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
@@ -95,6 +96,9 @@ class EvilCoordinator:
 
     def propose(self, node: str, request: SignedMessage) -> list[Message]:
         """Forward a client's request to a node and return the replies."""
+        tickets = self.world.node(node).signing.tickets.live()
+        if any(WAIT in ticket.judgement.codes or ticket.judgement.role_wait for ticket in tickets):
+            self.claim_caught_up(node)
         return self.tell(node, Kind.PROPOSE, Propose(request))
 
     def entry(self, node: str, request: SignedMessage) -> OrderEntry:

@@ -99,7 +99,6 @@ class Thief:
             expires_at_ms=self.world.now.wall_ms + life_ms,
         )
         self.request = request
-        self.coordinator.claim_caught_up(node)
         return subject, self.coordinator.propose(node, request)
 
     def judged(self, node: str, psbt: bytes) -> Verdict:

@@ -203,7 +203,11 @@ def test_a_policy_that_takes_force_in_the_step_of_a_snapshot_sees_all_that_was_s
     assert q.codes("node0", q.psbt(5_000, 2)) != ()  # it waits for its owner
     digest = world.node("node0").judge.digest_for(q.wallet.wallet_id)
     # The change is due and the machine is idle: `Driver._poll` does idle work before the due tick.
-    world.advance(HOUR_MS)
+    node = world.node("node0")
+    [change] = node.policies.own.pending.values()
+    world.advance(node.policies.own.standing(change, node.judge.budget_time(world.now)).wait_ms - 1_000)
+    q.evil.claim_caught_up("node0")
+    world.advance(1_000)
     if snapshot:
         world.snapshot("node0", kept_ms=HOUR_MS)
     world.run(ms=5_000)
