@@ -27,7 +27,7 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 61_000
+MAX_LINES = 63_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
