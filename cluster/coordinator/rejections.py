@@ -15,6 +15,7 @@ from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.precedents import paid_outputs
+from cluster.protocol.requests.report_codes import AS_RESCUE
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -54,6 +55,8 @@ class RejectionKeeper(Part):
 
     def is_uninformed(self, job: Job, node: bytes, now: Now) -> bool:
         """Return True if a node must not be asked to sign or book a request yet, as it may lack a rejection."""
+        if node in job.verdicts and AS_RESCUE in job.verdicts[node][0].codes:
+            return False  # a node that lies exempts only itself
         fetching = (peer for peer, until_ms in self._fetch_until_ms.items() if now.monotonic_ms < until_ms)
         if any(map(self.sync.awaits, fetching)) and _may_wait(job.subject):
             return True

@@ -59,6 +59,8 @@ class Rejection:
     refusal: KeptReply
     approval: KeptReply | None
     changes: int
+    counts_until_ms: int
+    """Until when it counts against its approver's limits. Backdating it does not shorten that."""
 
     @property
     def person(self) -> bytes:
@@ -127,27 +129,37 @@ class RejectionStore:
         at_ms = new.body.said_at_ms
         if wall_ms >= at_ms + BINDS_MS:
             return False
-        own = {kept.refusal.topic: kept for kept in self.running(wall_ms) if kept.person == new.header.sender}
-        old = own.get(new.topic)
-        if old is None:  # one more than a node keeps, so that a newcomer also refuses every payee
-            return not new.body.yes and len(own) <= MAX_REFUSALS
+        old = self.by_topic.get(new.topic)
+        if old is None or at_ms >= old.refusal.body.said_at_ms + BINDS_MS:
+            return not new.body.yes and self._has_room(new.header.sender, wall_ms)
         if old.approval is not None:
             return not new.body.yes and at_ms >= old.approval.body.said_at_ms
         return at_ms > old.refusal.body.said_at_ms and old.changes < MAX_CHANGES
 
+    def _has_room(self, person: bytes, wall_ms: int) -> bool:
+        most = MAX_REFUSALS + 1  # one more than a node keeps, so that a newcomer also refuses every payee
+        running = sum(kept.person == person for kept in self.running(wall_ms))
+        # A machine that was off gets the rejections of two weeks within one.
+        return running < most and sum(kept.person == person for kept in self._counted(wall_ms)) < 2 * most
+
+    def _counted(self, wall_ms: int) -> list[Rejection]:
+        return [kept for kept in self.by_topic.values() if wall_ms < kept.counts_until_ms]
+
     def apply(self, entry: Body) -> None:
         """Apply a new or replayed record."""
         if isinstance(entry, SnapshotRecord):
-            self.by_topic = {kept.refusal.topic: kept for kept in self.running(entry.at_ms)}
+            self.by_topic = {kept.refusal.topic: kept for kept in self._counted(entry.at_ms)}
         elif isinstance(entry, KeptReplyRecord):
             new = KeptReply.of(entry.passed)
             old = self.by_topic.get(new.topic)
             if not new.body.yes:
-                self.by_topic[new.topic] = Rejection(new, None, 0 if old is None else old.changes + 1)
+                until_ms = max(entry.at_ms, new.body.said_at_ms) + BINDS_MS
+                changes = 0 if old is None else old.changes + 1
+                self.by_topic[new.topic] = Rejection(new, None, changes, until_ms)
             elif old is not None:
                 self.by_topic[new.topic] = replace(old, approval=new, changes=old.changes + 1)
 
     def needs(self, entry: Body) -> bool:
-        """Return False for a reply that a later one has replaced, or that had ended at the last snapshot."""
+        """Return False for a reply that a later one has replaced, or that no longer counted at the last snapshot."""
         replies = (reply.passed for kept in self.by_topic.values() for reply in kept.replies)
         return not isinstance(entry, KeptReplyRecord) or entry.passed in replies

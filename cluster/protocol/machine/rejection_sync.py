@@ -7,7 +7,6 @@ confirmation from the peer's present run counts, since it may have lost records.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff, RateLimit, transfer_ms
@@ -81,19 +80,25 @@ class RejectionSync:
         body, peer = message.body, message.header.sender
         assert isinstance(body, Rejections)
         run = self._runs[peer]
-        for passed in body.replies:
-            with suppress(BadMessage):  # the peer may know another roster
-                check_passed(passed, self._roster, turn.now.wall_ms + self._skew_ms)
-                self._store.keep(passed, turn)
+        settled = [reply_id(passed) for passed in body.replies if self._take(passed, turn)]
         held = {reply.id for kept in self._store.by_topic.values() for reply in kept.replies}
         read = [reply_id(passed) for passed in body.replies]
         run.confirmed = held.intersection((*run.confirmed, *body.confirmed, *body.offered, *read))
         run.wanted = tuple(key for key in body.offered or run.wanted if key not in held and key not in read)
-        confirmed = (*read, *(key for key in body.offered if key in held))[:MAX_OFFERED]
+        confirmed = (*settled, *(key for key in body.offered if key in held))[:MAX_OFFERED]
         answer = Rejections((), run.wanted if body.offered else (), confirmed, self._wanted(peer, body, turn))
         if answer.wanted or answer.confirmed or answer.replies:
             sent = turn.send(Kind.REJECTIONS, peer, answer)
             run.pause.due_ms += transfer_ms(len(sent.letter))
+
+    def _take(self, passed: PassedReply, turn: Turn) -> bool:
+        """Store a reply if it is new and valid. Return False if it must come again, as this clock may be slow."""
+        try:
+            check_passed(passed, self._roster, turn.now.wall_ms + self._skew_ms)
+        except BadMessage as bad:  # the peer may know another roster
+            return bad.code != "person-clock"
+        self._store.keep(passed, turn)
+        return True
 
     def _wanted(self, peer: bytes, body: Rejections, turn: Turn) -> tuple[PassedReply, ...]:
         if not body.wanted or not self._runs[peer].answers.take(turn.now.monotonic_ms):
@@ -123,6 +128,8 @@ class RejectionSync:
 
     def _shown(self, peer: bytes, wall_ms: int) -> Iterator[Rejection]:
         for kept in self._store.running(wall_ms):
+            if kept.refusal.body.said_at_ms > wall_ms + self._skew_ms:
+                continue  # it was stored while this clock was fast, and no peer would confirm it yet
             wallet_id = kept.refusal.header.wallet_id
             if self._may_see(peer, wallet_id) and self._roster.counts_in(kept.person, wallet_id):
                 yield kept

@@ -23,6 +23,9 @@ NEEDS_OWNER = "needs-owner"
 CATCHING_UP = "catching-up"
 """Says that the time of a wait is over, but that the node may have missed a cancellation."""
 
+AS_RESCUE = "as-rescue"
+"""In an approval, says that the node's policy defines the spend as a rescue. A request's note is only a claim."""
+
 MAX_REFUSALS_TOLD = 4
 """The most earlier refusals in one verdict."""
 
@@ -41,7 +44,7 @@ _REPORTS = (
     _TALLY,
     _PERSON,
     _DELAY,
-    re.compile(f"{NEEDS_OWNER}|{CATCHING_UP}"),
+    re.compile(f"{NEEDS_OWNER}|{CATCHING_UP}|{AS_RESCUE}"),
 )
 
 

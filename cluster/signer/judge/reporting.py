@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 
 from cluster.protocol.messages.kinds import MAX_CODES, Decision
-from cluster.protocol.requests.report_codes import need_codes, output_code
+from cluster.protocol.requests.report_codes import AS_RESCUE, need_codes, output_code
 from cluster.signer.judge.judgement import (
     Judgement,
 )
@@ -16,6 +16,7 @@ from policy.judging.facts import (
     Facts,
 )
 from policy.judging.passed_over import passed_over
+from policy.judging.rescuing import is_rescue
 from policy.judging.tags import awaits_chain
 from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
@@ -33,6 +34,7 @@ def judgement_of(
 ) -> Judgement:
     """Return the node's judgement. `lag_ms` is how far the time that the policy read is behind the wall clock."""
     booking = result.booking
+    rescue = (AS_RESCUE,) if result.outcome is Outcome.APPROVE and is_rescue(profile, facts.spend) else ()
     return Judgement(
         Decision(int(result.outcome)),
         result.codes,
@@ -53,7 +55,7 @@ def judgement_of(
         shadow=shadow,
         chain=facts.chain,
         role_wait=result.role_wait,
-        reports=(*_needs(result, lag_ms), *_forbidden(profile, facts, result)),
+        reports=(*rescue, *_needs(result, lag_ms), *_forbidden(profile, facts, result)),
     )
 
 

@@ -19,7 +19,7 @@ from cluster.protocol.requests.subject import spend_id_of
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.chain_report import ChainReport, Spent
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.node.refused_spends import refused_request
+from cluster.signer.node.refused_spends import refused_request, refused_transfer
 from cluster.signer.node.ticket import Ticket
 from cluster.signer.node.tickets import Tickets
 from policy.profile.wording import sats
@@ -227,7 +227,12 @@ class ChainHandler:
 
     def _note_if_refused(self, wallet_id: bytes, spent: Spent, turn: Turn) -> None:
         """Tell the owner of a spend that this node refused. Showing it the request must not silence a theft."""
-        request_id = refused_request(self._tickets, self._spend_ids(wallet_id, spent))
+        if not spent.has_unproven_coins:
+            request_id = refused_request(self._tickets, self._spend_ids(wallet_id, spent))
+        elif spent.txid in self._unrequested:  # it has been reported, and may have no transfer id
+            return
+        else:
+            request_id = refused_transfer(self._tickets, wallet_id, transfer_id(spent.unsigned_tx))
         if request_id is not None:
             turn.store(RefusedSpend(turn.now.wall_ms, spent.txid, request_id), wallet_id)
             text = f"{sats(spent.leaving_sats)} was spent by a transaction that this node refused: "

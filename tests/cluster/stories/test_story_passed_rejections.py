@@ -7,12 +7,20 @@ from worlds.losing import codes, lose
 from worlds.nodes import NodeWorld
 from worlds.older_release import run_older
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
+from worlds.rescuing import Rescue
+from worlds.rescuing import lost as lost_world
 from worlds.spends import RESCUE, STRANGER, sweep
 from worlds.values import replace
 from worlds.wire import honest
 
-from cluster.protocol.messages.codec import header_of, seal_message, stored_message
-from cluster.protocol.messages.kinds import Kind
+from cluster.coordinator.job import State
+from cluster.protocol.messages.codec import (
+    MessageSigner,
+    header_of,
+    seal_message,
+    stored_message,
+)
+from cluster.protocol.messages.kinds import ApproverReply, Kind
 from cluster.protocol.messages.people import PassedReply, PersonRelay, Rejections
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import AddressesUsed, ClockConfirmed
@@ -232,6 +240,7 @@ def test_neither_a_late_arrival_nor_a_replay_prolongs_it():
     firm.replay(*firm.kept("node0"))
     assert not firm.needs_ann(coins="c")
     assert (len(firm.kept("node1")), firm.kept("coord")) == (1, [])
+    firm.later(6 * DAY_MS)  # it counts against her limits for a week from its arrival
     for _ in range(2):
         firm.world.snapshot("node1")
     assert all(record.kind != "kept-reply" for record, _ in firm.world.chain("node1").standing())
@@ -385,3 +394,78 @@ def test_a_rejection_that_arrives_another_way_after_it_was_taken_back_binds_noth
     assert tickets.whole[first.subject.request_id].live
     assert not tickets.precedents.refusals_of(first.subject)
     assert len(firm.kept("node1")) == 2
+
+
+def test_a_rescue_waits_for_no_exchange():
+    firm = Firm(READY + f'\nrescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n')
+    firm.missed((RESCUE, 5_000))
+    firm.lose_kinds(Kind.REJECTIONS)
+    firm.come_back()
+    assert firm.approve(firm.sweep(RESCUE, "rescue"), "bob", "tom")
+
+
+def test_an_approver_whom_no_policy_asks_cannot_stall_a_rescue_without_the_coordinator():
+    world, wallet = lost_world()
+    rescue = Rescue(world, wallet, sweep(wallet, RESCUE))
+    rescue.greet("node0", "node1")
+    subject, now_ms = rescue.subject, world.now.wall_ms
+    rejection = MessageSigner(world.seats["eve"].identity, world.roster.cluster_id, bytes(16)).send(
+        Kind.PERSON_SAYS,
+        rescue.public,
+        ApproverReply(spend_id=subject.spend_id, yes=False, said_at_ms=now_ms),
+        wallet_id=wallet.wallet_id,
+        request_id=subject.request_id,
+        expires_at_ms=now_ms + HOUR_MS,
+    )
+    sent = world.seats["eve"].identity.public, rejection.letter, rejection.signature
+    rescue.carry(rescue.machine.receive(*sent, world.now, world.entropy()))
+    assert rescue.machine.rejections.store.by_topic
+    for name in ("node0", "node1"):
+        rescue.answer(name)
+    rescue.greet("node0", "node1")
+    assert rescue.state == State.FINAL
+    assert not rescue.machine.rejections.has_backlog(world.node("node1").me)
+
+
+@pytest.mark.parametrize(("requests", "stored"), [(1, 5), (9, 6)])
+def test_backdated_rejections_count_against_her_limits(requests, stored, monkeypatch):
+    monkeypatch.setattr("cluster.protocol.machine.rejection_store.MAX_REFUSALS", 2)
+    firm = Firm()
+    world = firm.world
+    firm.missed(by="bob")
+    [model] = firm.kept("node0")
+    jobs = [world.coordinator.signing.jobs.whole[firm.pay(coins=c).subject.request_id] for c in "rstuvwxyz"]
+    evil = EvilCoordinator(world)
+    for count in range(9):
+        job, at_ms = jobs[count % requests], world.now.wall_ms - 7 * DAY_MS + 500
+        about = {"request_id": job.request_id}
+        reply = firm.resigned(model.reply, "ann", about, spend_id=job.subject.spend_id, said_at_ms=at_ms)
+        evil.tell("node0", Kind.REJECTIONS, Rejections((), (), (), (PassedReply(job.request, reply),)))
+        world.advance(1_000)
+        world.snapshot("node0")
+    assert len(set(firm.kept("node0")) - {model}) == stored
+
+
+def test_a_node_whose_clock_is_slow_confirms_it_only_once_it_has_stored_it():
+    firm = Firm()
+    firm.missed()
+    [true], evil = firm.kept("node0"), EvilCoordinator(firm.world)
+    early = firm.resigned(true.reply, "bob", said_at_ms=firm.world.now.wall_ms + 300_000)
+    passed = PassedReply(true.request, early)
+    for is_taken in (False, True):
+        answers = evil.tell("node0", Kind.REJECTIONS, Rejections((), (), (), (passed,)))
+        assert any(it.body.confirmed for it in answers if it.header.kind is Kind.REJECTIONS) is is_taken
+        assert (passed in firm.kept("node0")) is is_taken
+        firm.world.advance(120_000)
+
+
+def test_nobody_waits_for_a_rejection_that_was_stored_under_a_fast_clock():
+    firm = Firm()
+    firm.missed()
+    sync, node, now_ms = (
+        firm.world.coordinator.rejections.sync,
+        firm.world.key("node1"),
+        firm.world.now.wall_ms,
+    )
+    assert sync.unconfirmed(node, now_ms)
+    assert not sync.unconfirmed(node, now_ms - HOUR_MS)

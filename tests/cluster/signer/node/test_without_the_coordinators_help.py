@@ -1,5 +1,7 @@
 """Protections that hold although a coordinator leaves out the message on which they could depend."""
 
+from dataclasses import replace
+
 import pytest
 from worlds.evil import EvilCoordinator
 from worlds.members import MemberWorld
@@ -13,11 +15,13 @@ from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.signer.node.owner_commands import Answer, Freeze
 
 
-def mine(office, view, name):
+def mine(office, view, name, is_proven=True):
     """Have a node's own backend report a request's transaction, and return that node's notices and alarms."""
     world, spend, node = office.world, view.subject.spend, office.world.node(name)
     coins = tuple((coin.outpoint, coin.amount_sats, coin.script_pubkey) for coin in spend.inputs)
     spent = Spent(b"t" * 32, spend.unsigned_tx, coins, view.subject.leaving_sats, spend.fee_sats, ())
+    if not is_proven:
+        spent = replace(spent, coins=(), has_unproven_coins=True)
     wallets = {office.wallet.wallet_id: WalletOnChain(spends=(spent,))}
     report = ChainReport("a node", 1_000, b"h" * 32, world.now.wall_ms, wallets)
     world.perform(name, node.receive_chain(report, world.now, world.entropy()))
@@ -28,7 +32,10 @@ def mine(office, view, name):
 
 @pytest.mark.parametrize("is_archived", [False, True])
 @pytest.mark.parametrize("by", ["owner", "policy"])
-def test_a_refused_payment_that_is_mined_alarms_without_any_report_of_its_signature(by, is_archived):
+@pytest.mark.parametrize("is_proven", [False, True])
+def test_a_refused_payment_that_is_mined_alarms_without_any_report_of_its_signature(
+    by, is_archived, is_proven
+):
     office = Office()
     view = office.pay(fee_sats=1 if by == "policy" else 500)
     if by == "owner":
@@ -37,7 +44,7 @@ def test_a_refused_payment_that_is_mined_alarms_without_any_report_of_its_signat
         office.later(8 * 86_400_000)
         office.restart(archives=True)
     for _ in range(2):
-        assert mine(office, view, "node0") == (["spent-refused"], 1)
+        assert mine(office, view, "node0", is_proven) == (["spent-refused"], 1)
         office.restart(archives=True)
 
 
