@@ -77,10 +77,10 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     codes[node.roster.name_of(node.me)] = ticket.judgement.reports
     screen = _screen_at(node, subject, codes, wall_ms)
     stored = {record.party for record in known.refused.of_request(ticket.request_id)}
-    others = (entry for entry in node.roster.nodes if entry.identity != node.me)
+    others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
     return [
-        *(screen.elsewhere(name, "this payment") for name in refusing),
+        *(screen.elsewhere(name, "this payment") for name in dict.fromkeys(refusing)),
         *screen.refusals(known.refused.to_show(subject, wall_ms)),
         *screen.repeats(earlier),
     ]

@@ -79,7 +79,7 @@ def request_shown(
         grounds |= demands_once_dated(judge, ticket, now)
     shown = replace(shown, **unusual.facts(), **grounds)
     awaited = [entry.name for entry in node.roster.nodes if entry.role in (shown.awaited_roles or ())]
-    return replace(shown, awaited_nodes=awaited or None)
+    return replace(shown, awaited_nodes=list(dict.fromkeys(awaited)) or None)
 
 
 def own_channel_wallets(node: Node, spend: Spend) -> dict[str, str]:

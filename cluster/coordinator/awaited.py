@@ -37,7 +37,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
             pending[keygen.digest] = members - keygen.consents.keys()
-    voters = persons | {node.identity for node in coordinator.roster.nodes}
+    voters = persons | _voting_nodes(coordinator.board)
     for change in coordinator.board.open.values():
         votes = coordinator.board.votes(change.id).items()
         pending[change.id] = voters - {
@@ -64,9 +64,13 @@ def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
 
 
+def _voting_nodes(board: Board) -> set[bytes]:
+    return {node.identity for node in board.roster.nodes} - board.roster.only_signing
+
+
 def _asked_again(board: Board, proposal_id: bytes) -> frozenset[bytes]:
     """Return the nodes whose owners may have to approve a change of members now that its delay has passed."""
-    nodes = {node.identity for node in board.roster.nodes}
+    nodes = _voting_nodes(board)
     votes = {author: vote.body for author, vote in board.votes(proposal_id).items() if author in nodes}
     signed = board.history.signers(proposal_id).union(key for key, vote in votes.items() if vote.endorsement)
     refused = {key for key, vote in votes.items() if vote.answer is Answer.NO}

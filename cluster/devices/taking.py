@@ -74,7 +74,8 @@ def is_common(wallet: Wallet, board: Board) -> bool:
     """
     holders, makers = ({m.identity for m in c.members} for c in (wallet.charter, wallet.first_charter))
     is_made_by_all = any(epoch.nodes.present.keys() <= makers for epoch in board.history.current.line())
-    return wallet.may_receive and is_made_by_all and {node.identity for node in board.roster.nodes} <= holders
+    staying = {node.identity for node in board.roster.nodes} - board.roster.only_signing
+    return wallet.may_receive and is_made_by_all and staying <= holders
 
 
 def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:

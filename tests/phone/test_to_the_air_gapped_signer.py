@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 from handset.standin import MEMBER, Home, Server, Worker
 from worlds.air_gapped import DAY_MS, SafeWorld, needing
+from worlds.air_gapped_nodes import SPARE, DealingWorld
 from worlds.air_gapped_oracles import SafeOracleWorld, answers
 from worlds.pairings import raises_code
 
@@ -21,6 +22,7 @@ from cluster.features.airgap.encodings.series import series
 from cluster.features.phone.device.airgap import Carrying
 from cluster.features.phone.device.browser import round_trip_acts
 from cluster.features.phone.device.host import ROUND_TRIP, Journal
+from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer
 
 
@@ -42,7 +44,7 @@ class Pocket:
         world = self.world
         identity = world.seats[self.seat].identity
         node = SimpleNamespace(
-            node=world.node(self.seat), roster=world.roster, identity=identity, running=self
+            node=world.node(self.seat), roster=world.node(self.seat).roster, identity=identity, running=self
         )
         self.carrying = Carrying(node, Journal(self, (), self.things), self)
 
@@ -100,6 +102,20 @@ def test_the_phone_shows_the_refusal_that_its_bundle_carries(pocket):
     pocket.world.run(ms=1_000)
     pocket.export()
     assert pocket.act("trip")["warnings"] == ("REFUSED ELSEWHERE: this payment was refused on home",)
+
+
+def test_a_retiring_signer_is_told_from_its_successor_also_in_a_second_export():
+    world = DealingWorld().with_wallet()
+    edits = world.node_edits("node0", world.new_node("new", replaces=SPARE), node2=Exit.RETIRED)
+    world.approves(edits, "node1")
+    world.switch_off("node1")
+    world.wallet = world.current(world.wallet)
+    pocket = Pocket(world, seat="node0")
+    assert pocket.act("export", to="node2") == {"which": ["node1", "node2.old"]}
+    assert pocket.act("export", to="node2.old") == {}
+    assert pocket.act("export", to=pocket.act("trip")["to"]) == {}
+    pocket.take(world.visit(bytes.fromhex(pocket.act("trip")["file"])))
+    assert pocket.hand_in() == "final"
 
 
 def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):

@@ -40,7 +40,10 @@ class Suspensions:
             return NOT_A_MEMBER
         return SUSPENDED if identity in self.keys else ""
 
+    def heeded(self, identities: Iterable[bytes], wallet_id: bytes) -> frozenset[bytes]:
+        """Return the parties whose objections count in a wallet."""
+        return frozenset(identity for identity in identities if not self.fault(identity, wallet_id))
+
     def counted(self, identities: Iterable[bytes], wallet_id: bytes = NO_WALLET) -> frozenset[bytes]:
         """Return the parties whose consents count in a wallet. A retiring node's have passed to its successor."""
-        members = frozenset(identity for identity in identities if not self.fault(identity, wallet_id))
-        return members - self._roster.retiring_from(wallet_id)
+        return self.heeded(identities, wallet_id) - self._roster.retiring_from(wallet_id)

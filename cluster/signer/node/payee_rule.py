@@ -120,10 +120,10 @@ class PayeeRule(Part):
 
     def _assess(self, dossier: Dossier, turn: Turn) -> PayeeReport:
         """Return how a pending proposal ends now, or else what it waits for."""
-        place, counted = self._place(dossier), self._judge.suspensions.counted
+        place, suspensions = self._place(dossier), self._judge.suspensions
         profile = None if place is None else self._judge.profiles.profile_for(place)
         rule = ChangeRule() if profile is None else rule_of(profile)
-        for who in sorted(counted(dossier.said(yes=False), dossier.wallet_id)):
+        for who in sorted(suspensions.heeded(dossier.said(yes=False), dossier.wallet_id)):
             if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
                 return PayeeReport(PayeeState.CANCELLED, by=who)
         if (dossier.id, place) in self._tightened:
@@ -142,7 +142,7 @@ class PayeeRule(Part):
             and any(address.startswith("offer:") for address in dossier.proposal.addresses),
             # A restored node no longer knows which ids have served.
             "before-recovery": dossier.proposal.made_at_ms <= self._restored_ms,
-            "proposer": not counted([dossier.proposer], dossier.wallet_id),
+            "proposer": not suspensions.counted([dossier.proposer], dossier.wallet_id),
             "long-cooldown": rule.cooldown_ms >= dossier.proposal.expires_at_ms - dossier.proposal.made_at_ms,
             "name-taken": any(not it.is_same_payee(dossier.proposal.addresses) for it in namesakes),
         }
@@ -154,7 +154,7 @@ class PayeeRule(Part):
         rule, changes, roster = rule_of(profile), self._node.changes, self._roster
         agreed = self._judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
         # A payee that another node has removed again must not come in unseen at a node that was off.
-        removers = self._judge.suspensions.counted(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
+        removers = self._judge.suspensions.heeded(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
         owner = needs_owner(rule, roster, agreed) or bool(removers)
         age_ms = self.ages.get(dossier.id, Age(0)).ms if changes.asks_again else self.age_ms(dossier.id, turn)
         wait_ms = max(0, rule.cooldown_ms - (age_ms or 0))

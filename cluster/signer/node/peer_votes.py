@@ -50,7 +50,8 @@ class PeerVotes:
         ticket.votes.add(entry, ticket.subject, self.roster, turn.now.wall_ms)
         shown, is_news = ticket.votes.verdicts(0), False
         for node in self.roster.nodes:
-            if node.name in shown:
+            # A retiring node and its successor can have one name, but only one of them holds a share.
+            if node.name in shown and ticket.subject.wallet.charter.participant(node.identity) is not None:
                 is_news |= self._note_owner(node.identity, shown[node.name], ticket.subject, turn)
         self._apply(entry, ticket.subject, turn, is_news=is_news)
 

@@ -92,7 +92,7 @@ class Carrying:
         brought, reply = self._read(record.bundle), record.told
         header, name_of = brought.header, self._roster.name_of
         return {
-            "to": name_of(header.addressee),
+            "to": signer_names(self._roster)[header.addressee],
             "file": wrap(BundleEnvelope(record.bundle)).hex(),
             "match_words": request_words(header.request_id),
             "good_until_ms": header.expires_at_ms,

@@ -4,24 +4,35 @@ from functools import partial
 
 import pytest
 from msgspec.structs import replace
-from worlds.controlled import shown
+from worlds.controlled import call, shown
 from worlds.forging import Forger
 from worlds.members import DAY_MS, HOUR_MS
-from worlds.nodes import OPEN, started
+from worlds.nodes import OPEN, NodeWorld, started
+from worlds.older_disks import put_back
 from worlds.spends import STRANGER, payment
+from worlds.suppliers import PEOPLE, Proposing, with_rule
 from worlds.wire import honest
 
 from assent._device.members.reviewing import suspendable
+from cluster.admin.precedent_lines import precedents_at_node
+from cluster.admin.requests import EndQuarantine
+from cluster.coordinator.awaited import awaited
 from cluster.coordinator.presence import Presence
+from cluster.devices.taking import is_common
 from cluster.protocol.members.exchange import everything
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Kind
-from cluster.signer.node.owner_commands import ClockConfirmed
+from cluster.protocol.roster.roster import wallet_keys
+from cluster.protocol.wallets.charter import CharterMember
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 
 
 def stalled(way=Exit.RETIRED, policy=OPEN):
     """Return a 2-of-3 in which node0 has been replaced by a node that has not started."""
-    world = started(policy=policy)
+    return stall(started(policy=policy), way)
+
+
+def stall(world, way=Exit.RETIRED):
     edits = world.node_edits("node1", world.new_node("new", replaces="node0"), node0=way)
     world.vote(world.propose_members("node1", edits), "node2")
     world.wait(15 * DAY_MS)
@@ -146,3 +157,65 @@ def test_a_successor_does_not_spend_again_what_the_retiring_node_has_just_spent(
     assert world.signers(world.wallet, "node1") is None
     world.wait(3 * DAY_MS)
     assert world.signers(world.wallet, "node1") == {"new", "node2"}
+
+
+# The roster lists a retiring node beside its successor, under the same name.
+
+
+def test_a_retiring_owners_refusal_is_not_also_taken_for_the_successors():
+    world = stalled(policy=OPEN.replace("then: approve", "then: ask"))
+    wallet = world.current(world.wallet)
+    request_id = world.request(wallet, payment(wallet, script=STRANGER)).subject.request_id
+    world.settle(6_000)
+    world.answer("node0", Answer(request_id, False))
+    world.settle(6_000)
+    node = world.node("node1")
+    tickets = node.signing.tickets
+    assert [it.party for it in tickets.precedents.refused.of_request(request_id)] == [world.key("node0")]
+    assert len(precedents_at_node(node, tickets.whole[request_id], world.now.wall_ms)) == 1
+
+
+def test_an_owner_ends_the_doubt_about_a_retiring_node_by_its_name():
+    world = stalled()
+    disk = list(world.seats["node0"].disk)
+    assert world.signers(world.wallet, "node2") == {"node0", "node1"}
+    put_back(world, "node0", disk)
+    world.settle(30_000)
+    peer = world.node("node1").beats.peers[world.key("node0")]
+    assert peer.doubt
+    call(world, "node1", EndQuarantine("node0"), as_owner=True)
+    assert not peer.doubt
+
+
+def test_a_wallet_of_all_staying_nodes_is_common_while_one_retires(monkeypatch):
+    world = stalled()
+    world.look_up("client")
+    start_without_share(world, OPEN, monkeypatch)
+    staying = world.board("node1").history.current.roster.nodes
+    members = tuple(CharterMember(node.identity, *wallet_keys(node, 1)) for node in staying)
+    charter = replace(world.charter(1, "second"), members=members)
+    monkeypatch.setattr(world, "charter", lambda *_: charter)
+    wallet = world.make_wallet()
+    assert world.board("client").roster.only_signing
+    assert is_common(wallet, world.board("client"))
+
+
+def test_a_retiring_node_is_not_called_to_vote():
+    world = stalled()
+    edits = world.edits(world.newcomer("ann", "person", roles=("treasurer",)))
+    change_id = world.propose_members("node1", edits)
+    assert awaited(world.coordinator, world.now)[change_id] == {world.key("new"), world.key("node2")}
+
+
+class PayeeWorld(Proposing, NodeWorld):
+    """A world in which nodes change and payees are proposed."""
+
+
+def test_a_retiring_nodes_owner_can_still_cancel_a_proposed_payee():
+    world = PayeeWorld(
+        with_rule("people: {treasurer: 2}, cooldown: 48h, cancel: [role0]"), 2, 3, people=PEOPLE
+    )
+    world.make_wallet()
+    payee_id = stall(world).propose_payee("ann")
+    world.reply(payee_id, "node0", yes=False)
+    assert world.ends(payee_id) == {("cancelled", "none")}
