@@ -79,6 +79,18 @@ def test_a_phone_that_confirmed_a_losing_change_offers_to_confirm_the_winner(han
     assert world.key("phone") not in world.board("phone").history.unacknowledged()
 
 
+@pytest.mark.parametrize("known", [{"split": True}, {"split": True, "removed": True}, {}])
+def test_home_explains_a_split_once_whichever_device_has_seen_it(handler, looked, monkeypatch, known):
+    monkeypatch.setattr("handset.standin.named", lambda found: found | known if "split" in found else found)
+    at = handler()
+    at.worker.acts["node-alarms"] = lambda **_: {"alarms": [{"code": "roster-split", "about": "home"}]}
+    at.phone.reload()
+    at.phone.reads("Your devices disagree for good")
+    looked(at.phone, f"members-split-{len(known)}")
+    assert at.phone.text.count("disagree for good") == 1
+    assert "roster-split" not in at.phone.text
+
+
 def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(handler, looked, monkeypatch):
     def named(found):
         for member in found.get("members", ()):

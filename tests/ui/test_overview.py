@@ -104,6 +104,18 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
         page.reads("Refused")
 
 
+def test_the_overview_explains_a_split_of_the_roster():
+    def after_a_split(body):
+        is_members = body.get("request", {}).get("do") == "members"
+        return {"reply": {"changes": [], "split": True}} if is_members else act(body)
+
+    with served(after_a_split) as (server, browser):
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("Your devices disagree for good")
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / "desk-split.png")
+
+
 def test_500_requests_leave_the_balance_and_the_freeze_in_sight_and_all_can_be_reached():
     shared = {"kind": "request", "client": "shop", "sent_sats": 9_000, "warnings": [], "lines": []}
     requests = [

@@ -106,7 +106,7 @@ export async function home(app) {
       el("div", { class: "banners" },
         rescueNotice(app),
         alarms.map((one) => alarmBanner(app, one)),
-        await nodeAlarmNotices(app),
+        await nodeAlarmNotices(app, members),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
         moreButton(app, leftOut.length),
         memberNews(app, members),

@@ -16,9 +16,10 @@ export function changeBanner(app, change) {
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
   const dealing = unfinished(shown).flatMap((one) => one.changes);
-  if (shown.removed && !dealing.length && !stillHolds(shown)) return [notice("bad", t("members.removed"))];
+  const split = shown.split ? [notice("bad", t("members.split"))] : [];
+  if (shown.removed && !dealing.length && !stillHolds(shown)) return [...split, notice("bad", t("members.removed"))];
   return [
-    shown.split && notice("bad", t("members.split")),
+    ...split,
     stillHolds(shown) || (shown.removed && notice("wait", el("p", {}, t("members.removed.needed")), onComputer([t("members.removed.command")]))),
     shown.cut_off && notice("bad", el("p", {}, t("members.cut-off")), onComputer([t("members.cut-off.command", { names: oneOf(coordinators) })]),
       app.has("moved") && button(t("members.cut-off.link"), () => app.go("moved"), "no")),

@@ -8,12 +8,14 @@ export const rescueNotice = ({ state }) => state.rescuer &&
   notice("warn", el("b", {}, t("rescue.connected", { name: state.rescuer })), el("p", {}, t("rescue.connected.text")));
 
 // Return the last known alarms at once, and refresh them in the background. The dashboard has its own node's status.
-export async function nodeAlarmNotices(app) {
+export async function nodeAlarmNotices(app, members) {
   if (app.state.desk) return [];
   const ask = (fresh) => app.phone.act("node-alarms", { fresh });
   const { alarms } = await ask(false).catch(() => ({ alarms: [] }));
   app.chores.every(EVERY_MS, "node-alarms", () => ask(true));
-  return alarms.map(({ code, about: name }) => notice("bad",
+  // A split that this phone has seen itself is among the news about members.
+  const split = !members.split && notice("bad", t("members.split"));
+  return alarms.map(({ code, about: name }) => code === "roster-split" ? split : notice("bad",
     el("b", {}, t("node-alarm.title", { name })),
     el("p", {}, t(has(`node-alarm.${code}`) ? `node-alarm.${code}` : "node-alarm.other", { name, code }))));
 }
