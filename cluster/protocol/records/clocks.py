@@ -63,9 +63,13 @@ class RecoveredRecord(Body, frozen=True):
 
 
 class CutOffRecord(Body, frozen=True):
-    """The node has run for `running_ms` since it last had all that a coordinator held. With 0, it has caught up."""
+    """The node has run for `running_ms` since it last had all that a coordinator held. With 0, it has caught up.
+
+    It was connected to a coordinator for `connected_ms` of that time.
+    """
 
     running_ms: Millis
+    connected_ms: Millis
 
 
 class PeersHeardRecord(Body, frozen=True):

@@ -285,7 +285,7 @@ class PolicyJudge(Timekeeper):
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
             age=self._age(replies, now),
-            may_ripen=replies.may_ripen or _is_urgent(profile, subject),
+            may_ripen=replies.may_ripen or _is_urgent(profile, subject, book),
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
             needs_grant=self._needs_grant(subject),
@@ -414,11 +414,14 @@ class PolicyJudge(Timekeeper):
         self._books.add(record, wallet_id)
 
 
-def _is_urgent(profile: Profile | None, subject: Subject) -> bool:
-    """Return True for a rescue or a refund, which never wait for the node to catch up."""
+def _is_urgent(profile: Profile | None, subject: Subject, book: Book) -> bool:
+    """Return True for a rescue, a refund or a payment's cancellation, which never wait for the node to catch up."""
     spend = subject.spend
-    is_refund = spend.is_refund and not spend.outputs_to_others
-    return is_refund or (profile is not None and is_rescue(profile, spend))
+    if profile is not None and is_rescue(profile, spend):
+        return True
+    if spend.outputs_to_others:
+        return False
+    return spend.is_refund or bool(book.conflicting(coin.outpoint for coin in spend.inputs))
 
 
 def _may_pass_later(profile: Profile, facts: Facts, replies: Replies, now: Now) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Notice
@@ -9,12 +11,16 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board, Change, Versioned
 from cluster.protocol.members.exchange import next_serial, publish
 from cluster.protocol.members.statements import (
+    MAX_SERIAL,
     REPORT_EVERY_MS,
     Answer,
     Countdown,
     Vote,
+    read_statement,
 )
 from cluster.protocol.messages.codec import Identity
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import ProposalAnswered, StatementRecord
 from cluster.signer.node.countdowns import has_changed
 from cluster.signer.node.member_rules import Delay
 
@@ -23,6 +29,9 @@ MEMBER_CHANGE = "member-change"
 
 REPORT_FOR_MS = 60 * 86_400_000
 """A node reports a proposal's age every hour for 60 days, and whenever one of its own delays ends."""
+
+REFUSAL_LEAD = REPORT_FOR_MS // REPORT_EVERY_MS
+"""A new refusal skips so many serial numbers, so that the hourly votes of a restored copy do not replace it."""
 
 
 class MemberReports:
@@ -33,6 +42,19 @@ class MemberReports:
         self._identity = identity
         self.voted: set[bytes] = set()
         self._refusals_shown: set[tuple[bytes, bytes]] = set()
+        self.forgotten_refusals: set[bytes] = set()
+        """The proposals that the owner refused before this node was restored, and has not answered since."""
+
+    def apply(self, entry: Body, answers: Mapping[bytes, ProposalAnswered]) -> None:
+        """Notice in a new or replayed record a refusal that this node has signed, but that `answers` lacks."""
+        if isinstance(entry, ProposalAnswered):
+            self.forgotten_refusals.discard(entry.proposal_id)
+        elif isinstance(entry, StatementRecord) and entry.statement.author == self._board.me:
+            vote = read_statement(entry.statement)
+            if isinstance(vote, Vote) and vote.answer is Answer.NO:
+                answered = answers.get(vote.proposal_id)
+                if answered is None or answered.yes:
+                    self.forgotten_refusals.add(vote.proposal_id)
 
     def vote(self, vote: Vote, delay: Delay, turn: Turn) -> bool:
         """Publish a vote if it has changed or its age is due again. Return True if it was published."""
@@ -43,7 +65,8 @@ class MemberReports:
                 vote.age_ms < next_report_ms(old.body.age_ms, delay) or _is_stale(old.body, delay)
             ):
                 return False
-        self._publish(vote, old, turn)
+        is_new_refusal = vote.answer is Answer.NO and (old is None or old.body.answer is not Answer.NO)
+        self._publish(vote, old, turn, lead=REFUSAL_LEAD if is_new_refusal else 0)
         if has_voted := self._board.version != version:
             self.voted.add(vote.proposal_id)
         return has_voted
@@ -54,9 +77,9 @@ class MemberReports:
         if has_voted or old is None or has_changed(old.body, new):
             self._publish(new, old, turn)
 
-    def _publish(self, body: Vote | Countdown, old: Versioned | None, turn: Turn) -> None:
+    def _publish(self, body: Vote | Countdown, old: Versioned | None, turn: Turn, *, lead: int = 0) -> None:
         try:
-            serial = next_serial(old, turn.now.wall_ms)
+            serial = min(next_serial(old, turn.now.wall_ms) + lead, MAX_SERIAL)
         except ValueError:
             return  # peers would not store it now
         publish(self._board, replace(body, serial=serial), self._identity, turn.now.wall_ms, turn.store)

@@ -71,7 +71,7 @@ class Standing:
     is_signed: bool
     void: str
     is_behind: bool = False
-    """True if the delay has passed, but the node may have missed a refusal that would lengthen it."""
+    """True if the delay has passed, but the node may have missed a refusal or a withdrawal."""
 
     @property
     def wait_ms(self) -> int:
@@ -118,6 +118,7 @@ class MemberHandler:
         """Update the board and this node's own part from a new or replayed record."""
         self.board.apply(entry)
         self._last_heard.apply(entry)
+        self._reports.apply(entry, self._answers)
         match entry:
             case ProposalSeen():
                 self._seen[entry.proposal_id] = entry
@@ -179,7 +180,7 @@ class MemberHandler:
         delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)
         is_signed = change.id in self._signed_ids
         is_behind = (
-            delay.ms <= age_ms < delay.long_ms
+            delay.ms <= age_ms
             and not is_signed
             and not self.may_ripen(delay.ms)
             and not changes_coordinators(change.body.edits, self.board)
@@ -354,6 +355,8 @@ class MemberHandler:
         if change.id not in self._seen:
             self._begin(change, turn)
             self._reports.notify(change, change.author, "proposes", turn)
+        if change.id in self._reports.forgotten_refusals and change.id not in self._signed_ids:
+            turn.store(ProposalAnswered(turn.now.wall_ms, change.id, False, False))
         self._reports.show_refusals(change, turn)
         standing, answered = self.standing(change, turn.now), self._answers.get(change.id)
         endorsement = None

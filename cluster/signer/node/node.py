@@ -391,6 +391,7 @@ class Node(Handlers):
             self._holding.heard(opened, turn)
             if self.catch_up.heard(opened.header, turn.now.monotonic_ms):
                 self.policies.own.reconnected(sender, turn)
+                self.policies.heard.reconnected(turn)
         self.beats.note_coordinator_contact(turn)
         return self._dispatch(opened, turn)
 

@@ -179,6 +179,12 @@ class PeerChanges:
         if known.answered is not None and not known.over:
             self._send(known, known.answered, turn)
 
+    def reconnected(self, turn: Turn) -> None:
+        """Repeat the owner's cancellations, which a coordinator must hold before their proposers return."""
+        for heard in self.heard.values():
+            if heard.answered is False and self._roster.node(heard.terms.node):
+                self._repeat(heard, turn)
+
     def _over_daily_limit(self, node: bytes, wall_ms: int) -> bool:
         """Return True if a peer has announced too many policy changes in 24 hours. Each is slow to parse."""
         since_ms = wall_ms - DAY_MS

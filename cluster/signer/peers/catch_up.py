@@ -28,6 +28,9 @@ OLDER_COORDINATOR_MS = 30_000
 PATIENCE_MS = 10 * 60_000
 """How long a node stays behind while it is connected, so that no coordinator can stop a change for ever."""
 
+STORE_CONNECTED_MS = 15_000
+"""How often the time of connection is stored early in a run, since a phone may never run for `PATIENCE_MS`."""
+
 
 @dataclass(slots=True)
 class _Connection:
@@ -53,7 +56,7 @@ class CatchUp:
         self._awake_ms = 0
         self._connected_ms = 0
         self._cut_off_ms = 0
-        self._stored = CutOffRecord(0, 0)
+        self._stored = CutOffRecord(0, 0, 0)
 
     def may_ripen(self, wait_ms: int | None = None) -> bool:
         """Return True if a wait whose time is over may end now.
@@ -79,6 +82,7 @@ class CatchUp:
         if isinstance(entry, CutOffRecord):
             self._stored = entry
             self._cut_off_ms = entry.running_ms
+            self._connected_ms = entry.connected_ms
 
     def needs(self, entry: CutOffRecord) -> bool:
         """Return True for the latest record."""
@@ -138,11 +142,11 @@ class CatchUp:
         return is_new
 
     def tick(self, turn: Turn) -> bool:
-        """Store how long this node has been cut off. Return True if it has just caught up."""
+        """Store how long this node has been behind. Return True if it has just caught up."""
         if self._is_caught_up:
             return False
-        if self.is_cut_off and self._cut_off_ms - self._stored.running_ms >= CLOCK_EVERY_MS:
-            turn.store(CutOffRecord(turn.now.wall_ms, self._cut_off_ms))
+        if self._is_record_due():
+            turn.store(CutOffRecord(turn.now.wall_ms, self._cut_off_ms, self._connected_ms))
         if not self._connections or not (self._has_read_all(turn.now) or self._connected_ms >= PATIENCE_MS):
             return False
         for link in self._connections.values():
@@ -150,8 +154,14 @@ class CatchUp:
         self._is_caught_up = True
         self._connected_ms = self._cut_off_ms = 0
         if self._stored.running_ms:
-            turn.store(CutOffRecord(turn.now.wall_ms, 0))
+            turn.store(CutOffRecord(turn.now.wall_ms, 0, 0))
         return True
+
+    def _is_record_due(self) -> bool:
+        if self.is_cut_off:
+            return self._cut_off_ms - self._stored.running_ms >= CLOCK_EVERY_MS
+        unstored_ms = self._connected_ms - self._stored.connected_ms
+        return self._awake_ms < PATIENCE_MS and unstored_ms >= STORE_CONNECTED_MS
 
     def _has_read_all(self, now: Now) -> bool:
         links = self._connections.values()

@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
+from worlds.absences import never_confirm
 from worlds.audits import audited, datadirs
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
@@ -202,6 +203,22 @@ def test_a_refund_beyond_the_budget_asks_the_owners_and_the_audit_agrees(tmp_pat
         store.close()
     _, rules, said = audited(datadirs(tmp_path), capsys)
     assert rules["N4"] == "holds", said  # the other rules need transcripts and unaltered record logs
+
+
+def test_a_refund_ends_its_delay_at_nodes_that_have_not_caught_up():
+    world = Swapping()
+    coins = {OutPoint(world.lock(world.swap()).final.txid, 0): 50_400}
+    waiting = POLICY.replace("then: approve", "then: approve\n    quorum: {roles: [role2], or_after: 1h}")
+    for name in world.node_names:
+        world.propose_policy(name, waiting)
+    world.stop("node2")
+    never_confirm(world)
+    refund = build_refund(world.wallet.public, world.swap(), coins, WalletPath(1, 1), 2_000)
+    back = world.request(world.wallet, refund, life_ms=86_400_000)
+    assert not world.run(lambda: back.final, ms=11_000)
+    world.advance(7_200_000)
+    assert world.run(lambda: back.final, ms=11_000)
+    assert not world.node("node0").catch_up.may_ripen()
 
 
 def test_nodes_give_their_swaps_page_by_page():

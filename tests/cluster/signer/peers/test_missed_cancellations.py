@@ -2,51 +2,21 @@
 
 import pytest
 from msgspec.structs import replace
+from worlds.absences import come_back, cut_off, drop, never_confirm
 from worlds.changing import HEAD, OWNER_ALONE, WITH_NODES, WITH_PEOPLE, ChangingWorld, looser
 from worlds.members import MemberWorld
-from worlds.spends import payment, sweep
-from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld
+from worlds.spends import payment
+from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld
 
 from cluster.admin.member_verbs import members_at
 from cluster.admin.policies import own_change
-from cluster.protocol.messages.codec import seal_message, stored_message
-from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, SignedMessage
+from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.report_codes import CATCHING_UP
-from cluster.signer.node.owner_commands import Answer
 from cluster.signer.peers.catch_up import OLDER_COORDINATOR_MS, PATIENCE_MS
-from taproot import Network, address_to_script
 
 LOOSER = COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 2btc").partition("\ntests:")[0] + "\n"
 DELAYED = HEAD.replace("then: approve", "then: {wait: {delay: 1h, cancel: [guard]}}")
-
-
-def come_back(world, *names):
-    for name in names:
-        world.restart(name)
-    world.run(ms=25_000)
-
-
-def drop(world, is_lost=lambda envelope: False):
-    world.hook = lambda envelope: [] if is_lost(envelope) else [envelope]
-
-
-def cut_off(world, name):
-    drop(world, lambda envelope: name in (envelope.sender, envelope.addressee))
-
-
-def never_confirm(world, revision=10):
-    """Make the coordinator greet with this revision, and never say that a node has caught up."""
-
-    def alter(envelope):
-        if envelope.kind is Kind.HELLO and envelope.sender == "coord":
-            hello = stored_message(SignedMessage(envelope.letter, envelope.signature))
-            header = replace(hello.header, request_id=NO_ID, session_id=revision.to_bytes(32))
-            signed = seal_message(header, hello.body, world.seats["coord"].identity)
-            envelope.letter, envelope.signature = signed.letter, signed.signature
-        return [envelope]
-
-    world.hook = alter
 
 
 def to_do(world):
@@ -180,6 +150,21 @@ def test_a_cancellation_that_is_lost_on_its_way_is_waited_for():
     assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
 
 
+def test_a_cancellation_that_only_a_node_holds_reaches_the_coordinator_before_the_proposer_returns():
+    world = ChangingWorld(WITH_NODES)
+    world.run(ms=25_000)
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    world.decide("node1", change_id, True)
+    world.stop("node0")
+    world.stop("coord")
+    world.decide("node2", change_id, False)
+    world.wait(8 * DAY_MS)
+    come_back(world, "coord")
+    drop(world, lambda envelope: envelope.kind is Kind.POLICY_CONSENT)  # a later repeat may be too slow
+    come_back(world, "node0")
+    assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
+
+
 def test_a_restored_node_learns_that_it_had_ended_its_change():
     world = ChangingWorld()
     change_id = world.loosen().terms.id
@@ -244,6 +229,30 @@ def test_a_coordinator_that_never_confirms_delays_a_change_only_so_long(revision
     assert world.limit() == "60_000sat"
 
 
+def test_short_runs_add_up_beside_a_coordinator_that_never_confirms():
+    world, has_caught_up = ChangingWorld(), []
+    world.stop("node1")
+    world.stop("node2")
+    never_confirm(world)
+    for _ in range(11):
+        world.snapshot("node0")
+        world.restart("node0")
+        world.run(ms=62_000)
+        has_caught_up.append(world.node("node0").catch_up.may_ripen())
+    assert has_caught_up == [False] * 9 + [True, False]
+
+
+def test_a_node_that_was_cut_off_long_before_a_change_waits_one_whole_cooldown():
+    world = ChangingWorld()
+    world.stop("coord")
+    world.wait(3 * DAY_MS)
+    world.loosen()
+    world.wait(23 * HOUR_MS)
+    assert world.limit() == "50_000sat"
+    world.wait(2 * HOUR_MS)
+    assert world.limit() == "60_000sat"
+
+
 @pytest.mark.parametrize("clock", ["asleep_ms", "wall_ms", "monotonic_ms"])
 def test_an_answer_from_before_a_sleep_does_not_count(clock):
     world, held = ChangingWorld(), []
@@ -295,21 +304,6 @@ def test_a_wait_for_a_role_does_not_end_before_the_node_has_caught_up():
     assert world.run(lambda: view.final is not None, ms=11_000)
 
 
-def test_no_coordinator_delays_the_rescue():
-    rescue = "rescue: {to: vault, fee: 5_000sat, then: {ask: owner, wait: {delay: 1h}}}"
-    world = MemberWorld(f"{HEAD}{rescue}\nlists: {{vault: [{ACME}]}}\n")
-    wallet = world.make_wallet()
-    view = world.request(wallet, sweep(wallet, address_to_script(ACME, Network.REGTEST)), life_ms=DAY_MS)
-    world.settle()
-    for name in world.node_names:
-        world.answer(name, Answer(view.subject.request_id, True))
-    world.settle(11_000)
-    assert view.final is None
-    never_confirm(world)
-    world.wait(2 * HOUR_MS)
-    assert view.final is not None
-
-
 # Members.
 
 
@@ -331,16 +325,41 @@ def test_a_refusal_lengthens_the_delay_at_a_node_that_was_off():
     assert not node.members.has_signed(change)
 
 
-def test_no_coordinator_delays_its_replacement():
+def test_a_withdrawal_holds_at_nodes_that_were_away_when_the_long_delay_ended():
     world = SupplierWorld()
-    dora = world.newcomer("dora", "person", roles=("intern",))
-    change = world.propose_members(
-        "node0", world.edits(dora, world.newcomer("next", "coordinator", replaces="coord"))
-    )
+    change = world.propose_members("node0", world.edits(world.newcomer("dora", "person", roles=("intern",))))
+    world.vote(change, "node1", "node2")
+    world.wait(13 * DAY_MS)
+    drop(world, lambda envelope: envelope.addressee in {"node1", "node2"})
+    world.vote(change, "node0", yes=False)
+    world.wait(2 * DAY_MS)
+    drop(world)
+    world.settle(25_000)
+    assert not any(world.node(name).members.has_signed(change) for name in world.node_names)
+
+
+@pytest.mark.parametrize("hours_alone", [0, 3])
+@pytest.mark.parametrize("copy", ["before the proposal", "after the approval"])
+def test_a_restored_node_keeps_its_owners_refusal(copy, hours_alone):
+    world = SupplierWorld()
+    copies = {"before the proposal": len(world.seats["node1"].disk)}
+    change = world.propose_members("node0", world.edits(world.newcomer("dora", "person", roles=("intern",))))
     world.vote(change, "node1", "node2", "ann", "ben")
-    never_confirm(world)
-    world.wait(COOLDOWN_MS)
-    assert world.node("node0").members.has_signed(change)
+    copies["after the approval"] = len(world.seats["node1"].disk)
+    world.vote(change, "node1", yes=False)
+    world.stop("node1")
+    del world.seats["node1"].disk[copies[copy] :]
+    cut_off(world, "node1")
+    world.restart("node1")
+    for _ in range(hours_alone):
+        world.wait(HOUR_MS)
+    drop(world)
+    world.settle(11_000)
+    world.wait(3 * DAY_MS)
+    assert world.epochs() == {1}
+    world.vote(change, "node1")
+    world.settle(11_000)
+    assert world.epochs() == {2}
 
 
 def test_a_spare_that_was_on_lately_is_waited_for_after_a_restart():

@@ -8,6 +8,7 @@ from worlds.rescuing import RESCUE
 
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer, Freeze
+from cluster.signer.peers.catch_up import CatchUp
 from lightning.bolt3.tx import Tx
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.onion.codes import Code
@@ -55,6 +56,24 @@ def test_a_freeze_lets_the_open_forward_end(is_paid):
     world.wait_quiet()
     assert sent.result == (sent.preimage if is_paid else Code.MPP_TIMEOUT)
     assert sum(world.gains_msat()) == is_paid * FEE_MSAT
+
+
+def test_members_that_have_not_caught_up_close_a_channel(monkeypatch):
+    world = Router()
+    monkeypatch.setattr(CatchUp, "may_ripen", lambda *_: False)
+    world.down.shut_down()
+    world.wait(lambda: world.down.closes and world.blocks.mempool)
+
+
+def test_members_that_have_not_caught_up_freeze_exit_and_claim(monkeypatch):
+    world = Router().listen()
+    sent = world.held(LARGE_MSAT)
+    monkeypatch.setattr(CatchUp, "may_ripen", lambda *_: False)
+    freeze(world)
+    assert all(world.node(name).judge.frozen(world.wallet.wallet_id) for name in world.node_names)
+    world.stop(HOST)
+    take_downstream(world, sent)
+    check_claimed_upstream(world, sent)
 
 
 def test_a_rescue_leaves_the_coins_with_which_frozen_members_claim_alone():
