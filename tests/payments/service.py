@@ -99,6 +99,7 @@ class Service:
                 "assent.service.worker.log_stamp", lambda _: self._computer.session.party.store.head
             )
             patch.setattr("assent.service.worker.ServiceTrouble", SimpleNamespace(of=self._trouble))
+            patch.setattr("assent.service.rounds.ServiceTrouble", SimpleNamespace(of=self._trouble))
             patch.setattr("assent.service.queueing.draft_next", self._draft_next)
             yield
 

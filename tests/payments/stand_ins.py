@@ -44,6 +44,7 @@ _CLOCK_READERS = (
     "assent._client.payments.waiting",
     "assent._client.signing.signing",
     "assent.service.retrying",
+    "assent.service.rounds",
     "assent.service.worker",
     "cluster.process.device_connection",
     "cluster.process.clock",

@@ -179,7 +179,7 @@ def test_after_a_restart_a_broadcast_does_not_wait_for_the_requests_to_be_resume
         assert pocket.serve(10, lambda: len(pocket.questions()) == 8)
         pocket.answer(pocket.questions()[-1])
         pocket.serve(3)
-    monkeypatch.setattr("assent.service.worker._MOST_REQUESTS", 2)
+    monkeypatch.setattr("assent.service.rounds._MOST_REQUESTS", 2)
     with pocket.serving():
         pocket.worker.step()
     assert len(pocket.payees()) == 1

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from assent._client.payment_state.failures import find_stop
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.invoices import (
     channel_stage,
@@ -13,7 +14,6 @@ from assent._client.payment_state.invoices import (
     invoice_stage,
     is_channel_final,
     is_swap_final,
-    lockup_failure,
 )
 from assent._client.payment_state.model import (
     FINAL_DEPTH,
@@ -24,19 +24,10 @@ from assent._client.payment_state.model import (
     Payment,
     Status,
 )
-from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from taproot import OutPoint
 
 __all__ = ["PaymentState"]
-
-_REFUND_GRACE_BLOCKS = 144
-"""A refund may be signed long before its timeout. It does not expire until this many blocks after that."""
-
-_NO_RIVAL = (
-    "its coins no longer exist: their transaction was replaced or left the chain, or they were spent in a block "
-    "that the chain backend has pruned, in which case the payee may have been paid"
-)
 
 
 @dataclass(frozen=True)
@@ -399,80 +390,10 @@ class PaymentState:
         if payment not in self._due_stops:
             # A batch passes its stop on to its members.
             self._due_stops[payment] = (
-                None if payment.batch_id or payment.channel else self._due_stop(payment)
+                None if payment.batch_id or payment.channel else find_stop(self, payment)
             )
         return self._due_stops[payment]
 
     @cached_property
     def _due_stops(self) -> dict[Payment, StopRecord | None]:
         return {}  # unlike a field, this is not shared with a copy for a later time
-
-    def _due_stop(self, payment: Payment) -> StopRecord | None:
-        if payment.stop is None and self.is_in_doubt(payment):
-            return None
-        status = self.status(payment)
-        if status in OPEN and (failure := self._failure(payment)) is not None:
-            return StopRecord(self.now_ms, payment.id, b"", *failure)
-        for attempt in self.wanted(payment) if status in HOLDING and self.graph.is_current else ():
-            if not attempt.raw and self.now_ms >= attempt.deadline_ms:
-                return StopRecord(self.now_ms, payment.id, attempt.txid, StopReason.EXPIRED, "")
-            if failure := lockup_failure(payment, [attempt], self.graph.height, self.now_ms):
-                return StopRecord(self.now_ms, payment.id, attempt.txid, *failure)
-        return None
-
-    def _failure(self, payment: Payment) -> tuple[StopReason, str] | None:
-        if payment.is_waiting:
-            return self._failure_in_queue(payment)
-        intended, wanted = self.intended(payment), self.wanted(payment)
-        if not intended:
-            last = payment.attempts[-1].stop if payment.attempts else None
-            return (StopReason.CONFLICT, "") if last is None else (last.reason, last.detail)
-        if not self.graph.is_current:
-            return None
-        if any(map(self.has_paid, self.line(payment)[1:])):
-            return StopReason.DUPLICATE, ""
-        if payment.record.replaces and self.equal_rival(payment):
-            return StopReason.CONFLICT, ""
-        if not wanted and not self._may_redraft(payment, intended[-1]):
-            return StopReason.CONFLICT, "" if self.graph.rivals(intended[-1].txid) else _NO_RIVAL
-        if failure := lockup_failure(payment, wanted or intended[-1:], self.graph.height, self.now_ms):
-            return failure
-        is_late = all(self._is_late(payment, attempt) for attempt in intended)
-        if is_late and not any(attempt.was_broadcast for attempt in wanted):
-            return StopReason.EXPIRED, ""
-        return None
-
-    def _failure_in_queue(self, payment: Payment) -> tuple[StopReason, str] | None:
-        if self.graph.is_current and any(map(self.has_paid, self.line(payment)[1:])):
-            return StopReason.DUPLICATE, ""
-        if self.graph.is_current and payment.record.replaces and self.equal_rival(payment):
-            return StopReason.CONFLICT, ""
-        if self.now_ms < payment.record.deadline_ms:
-            return None
-        obstacle = "" if payment.queued is None else payment.queued.obstacle
-        return StopReason.EXPIRED, obstacle and f"it could not be drafted in time: {obstacle}"[
-            :MAX_NOTE_CHARS
-        ]
-
-    def _is_late(self, payment: Payment, attempt: Attempt) -> bool:
-        if payment.is_funding and attempt.raw:
-            return False  # the nodes that signed it let nothing else spend its coins
-        is_signed_refund = payment.record.kind is PaymentKind.REFUND and attempt.raw
-        if is_signed_refund and self.graph.height < attempt.locktime + _REFUND_GRACE_BLOCKS:
-            return False
-        return self.now_ms >= attempt.deadline_ms
-
-    def _may_redraft(self, payment: Payment, displaced: Attempt) -> bool:
-        """Return True if only this client's own payments displaced the attempt, and other coins may replace it."""
-        has_chosen_coins = any(attempt.record.has_chosen_coins for attempt in self.intended(payment))
-        if payment.has_given_inputs or has_chosen_coins or displaced.record.instruction is None:
-            return False
-        if self.graph.lacks_inputs(displaced.txid) or (
-            payment.queued is not None and payment.queued.is_revoked
-        ):
-            return False
-        rivals = map(self.owner, self.graph.rivals(displaced.txid))
-        return all(
-            rival is not None and not rival.is_imported and rival.record.kind is not PaymentKind.RESCUE
-            for rival in rivals
-        )

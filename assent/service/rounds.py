@@ -1,0 +1,223 @@
+"""Drives the payments of one wallet in rounds. A round takes every step that is due, from one look at the wallet."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, nullcontext
+from enum import Enum, auto
+from itertools import groupby, islice
+from typing import NamedTuple
+
+from assent._client.payment_state.loading import Extent
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.driver import Driver
+from assent._client.payments.other_clients import look_at_other_clients
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from assent.service.events import ServiceTrouble
+from assent.service.retrying import Retry
+from assent.service.signer import ServiceSigner
+from assent.service.suspended import SuspendedDevices
+from cluster.protocol.records.payments import PaymentKind
+
+__all__ = ["Rounds"]
+
+_LONGEST_RETRY_S = 600.0
+
+_MOST_REQUESTS, _MOST_BROADCASTS = 50, 100
+"""The limits of one round, which holds its payments' locks. With two, neither backlog stops the other."""
+
+_REQUESTS_IN_A_COMMIT = 10
+"""The nodes sign these while the next are prepared."""
+
+_MOST_ROUND_S = 1.0
+"""How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
+
+_URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
+
+_QUIET_TRIES = 3
+"""How often a step may fail for an ordinary reason before that is reported.
+
+Bitcoin Core's P2P gives no evidence at the first broadcast, and a redraft waits for its new parent's broadcast.
+"""
+
+
+class _Action(Enum):
+    REDRAFT = auto()
+    REQUEST = auto()
+    BROADCAST = auto()
+
+
+class _Step(NamedTuple):
+    action: _Action
+    payment: Payment
+    attempt: Attempt
+
+
+class Rounds:
+    """Chooses when each of the driver's steps runs. A step that fails is retried later, and the others go first."""
+
+    def __init__(
+        self,
+        client: ClientSession,
+        wallet: SyncedWallet,
+        driver: Driver,
+        signer: ServiceSigner,
+        suspended: SuspendedDevices,
+    ) -> None:
+        self._client = client
+        self._wallet = wallet
+        self._driver = driver
+        self._signer = signer
+        self._suspended = suspended
+        self._retries: dict[tuple[_Action, int], Retry] = {}
+        self.due_at = 0.0
+        """When the first of the known steps is due."""
+
+    def use_state(self, state: PaymentState, version: object) -> None:
+        """Take the next steps from `state`, which was loaded at this `state_version`. Call this before `take`."""
+        self._state = state
+        self._version = version
+        self.due_at = 0.0
+        numbers = {attempt.number for payment in state.holders() for attempt in payment.attempts}
+        self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}
+
+    def take(self, load_if_changed: Callable[[], bool]) -> bool:
+        """Take a round, and return False if it had no step. `load_if_changed` is True if it has called `use_state`."""
+        with ExitStack() as locks:
+            steps = self._due_steps()
+            locked = self._lock(locks, steps)
+            if locked and load_if_changed():  # a command may have driven one of them until just now
+                steps = self._due_steps()
+            return self._take_all([step for step in steps if step.payment.id in locked])
+
+    def retry_on_new_tip(self) -> None:
+        """End the pauses of the steps that depend on the chain."""
+        for (action, _), retry in self._retries.items():
+            if action is not _Action.REQUEST:
+                retry.restart()
+
+    def must_send(self, signed: Attempt) -> bool:
+        """Return True unless the chain backend was seen to have an attempt at its present tip."""
+        return not signed.has_evidence or signed.checked != self._wallet.backend_and_tip
+
+    def _due_steps(self) -> list[_Step]:
+        steps = [step for step in self._steps() if not self._suspended.holds_back(step.payment)]
+        self.due_at = min((self._retry_of(step).due_at for step in steps), default=math.inf)
+        return sorted((step for step in steps if self._retry_of(step).is_due), key=self._rank)
+
+    def _steps(self) -> Iterator[_Step]:
+        state = self._state
+        for payment, unsigned in self._signer.with_news(state):
+            yield _Step(_Action.REQUEST, payment, unsigned)
+        for payment in state.holders() if self._wallet.backend_and_tip else ():
+            displaced = state.to_redraft(payment)
+            if displaced is not None and (self._wallet.ledger.has_asked or not displaced.pays):
+                yield _Step(_Action.REDRAFT, payment, displaced)
+            if (signed := state.to_broadcast(payment)) is not None and self.must_send(signed):
+                yield _Step(_Action.BROADCAST, payment, signed)
+
+    def _rank(self, step: _Step) -> tuple[bool, bool, int]:
+        """Put first what races another spender or has a channel's deadline, and then what was never sent."""
+        payment, attempt = step.payment, step.attempt
+        is_urgent = payment.record.kind in _URGENT or payment.is_funding or not attempt.pays
+        is_repeat = attempt.was_offered or attempt.request is not None
+        return not is_urgent, is_repeat, self._retry_of(step).tries
+
+    def _retry_of(self, step: _Step) -> Retry:
+        return self._retries.setdefault((step.action, step.attempt.number), Retry(_LONGEST_RETRY_S))
+
+    def _lock(self, locks: ExitStack, steps: Sequence[_Step]) -> set[bytes]:
+        locked = set[bytes]()
+        for group, most in zip(_split(steps), (_MOST_REQUESTS, _MOST_BROADCASTS), strict=True):
+            free = filter(self._wallet.locks.take, (step.payment.id for step in group))
+            for payment_id in islice(free, most):
+                locks.callback(self._wallet.locks.release, payment_id)
+                locked.add(payment_id)
+        return locked
+
+    def _take_all(self, steps: Sequence[_Step]) -> bool:
+        requests, broadcasts = _split(steps)
+        end = time.monotonic() + _MOST_ROUND_S
+        done = self._signer.store_news(
+            [(step.payment, step.attempt) for step in filter(self._may_share_commit, requests)]
+        )
+        for group in self._grouped([step for step in requests if step.payment.id not in done]):
+            self._request_together(group, end)
+            if group[0].action is _Action.REDRAFT or time.monotonic() > end:
+                break  # a redraft has sent a request that this round's state lacks
+        self._broadcast(broadcasts)  # last, because only this waits for the network
+        return bool(steps)
+
+    def _grouped(self, steps: Sequence[_Step]) -> Iterator[list[_Step]]:
+        for may_share, alike in groupby(steps, self._may_share_commit):
+            while group := list(islice(alike, _REQUESTS_IN_A_COMMIT if may_share else 1)):
+                yield group
+
+    def _may_share_commit(self, step: _Step) -> bool:
+        """Return True for a queued payment's request, unless it has failed before and could fail the others."""
+        is_queued = step.action is _Action.REQUEST and step.payment.queued is not None
+        return is_queued and not self._retry_of(step).tries
+
+    def _request_together(self, steps: Sequence[_Step], end: float) -> None:
+        try:
+            with self._signer.gathering() if len(steps) > 1 else nullcontext():
+                for step in steps:
+                    self._request(step)
+                    if time.monotonic() > end:
+                        break
+        except Exception as error:
+            for step in steps:
+                self._postpone(step, error)
+
+    def _request(self, step: _Step) -> None:
+        try:
+            if step.action is _Action.REDRAFT:
+                look_at_other_clients(self._client, self._wallet)
+                self._driver.seek_signature(step.payment.id)
+                self._postpone(step)
+            else:
+                self._driver.request(self._state, step.payment)  # it is due again only when there is news
+        except Exception as error:
+            self._postpone(step, error)
+
+    def _broadcast(self, steps: Sequence[_Step]) -> None:
+        broadcaster = Broadcaster(self._wallet, patient=False, loaded=(self._version, self._state))
+        left = {step.payment: step for step in steps}
+        try:
+            with self._wallet.ledger.limited_to(Extent.ACTIVE):
+                for payment, failure in broadcaster.broadcast_many(self._state, list(left), _MOST_ROUND_S):
+                    self._postpone(left.pop(payment), failure)
+        except Exception as error:
+            if len(steps) == 1:
+                self._postpone(steps[0], error)
+            else:
+                self._wallet.progress(ServiceTrouble.of("broadcasts", error))
+                self._broadcast_singly(list(left.values()))
+
+    def _broadcast_singly(self, steps: Sequence[_Step]) -> None:
+        """Find the payment that has caused an unexpected error, so that it does not keep the others back."""
+        end = time.monotonic() + _MOST_ROUND_S
+        for step in steps:
+            self._broadcast([step])
+            if time.monotonic() > end:
+                break
+
+    def _postpone(self, step: _Step, error: Exception | None = None) -> None:
+        retry = self._retry_of(step)
+        if error is not None:
+            trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
+            is_ordinary = step.action is _Action.BROADCAST or trouble.code == "earlier-attempt-pending"
+            if not is_ordinary or retry.tries >= _QUIET_TRIES:
+                retry.report(self._wallet.progress, trouble)
+        retry.postpone()
+
+
+def _split(steps: Sequence[_Step]) -> tuple[list[_Step], list[_Step]]:
+    """Return the steps that lead to a request, and the broadcasts."""
+    broadcasts = [step for step in steps if step.action is _Action.BROADCAST]
+    return [step for step in steps if step.action is not _Action.BROADCAST], broadcasts
