@@ -64,6 +64,7 @@ _Input = TypeVar("_Input")
 
 _MOST_QUEUED, _MOST_SLOW = 1_000, 16
 _CHECK_CALLER_S = 1.0
+_CHECK_START_S = 0.05
 _REUSE_READINGS_S = 1.0
 """How long health and metrics are reused, which limits how often callers can make a signer answer."""
 
@@ -111,8 +112,10 @@ class Handlers:
         keys: ConnectionKeys,
         desks: dict[bytes, OfferDesk],
         loop_out: LoopOutConfig | None = None,
+        is_checking: Callable[[], bool] = lambda: False,
     ) -> None:
         self._datadir, self._client = datadir, ClientAccess(keys)
+        self._is_checking_start = is_checking
         self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
         self._monitoring = WorkThread("http-monitoring", _MOST_SLOW)
         self._writes = WalletThread(progress, datadir, "writes", _MOST_QUEUED)
@@ -179,6 +182,8 @@ class Handlers:
 
     async def create_address(self, call: Call[bodies.AddressRequest]) -> Reply:
         """Return the address of a key."""
+        while self._is_checking_start():
+            await asyncio.sleep(_CHECK_START_S)
         key, label = call.given.key, call.given.label
         new, is_new = await self._writes.run(
             call.wallet,

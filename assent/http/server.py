@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager, suppress
 from threading import Thread
 from typing import TYPE_CHECKING, Any
@@ -47,8 +47,11 @@ def serving_http(
     config: HttpConfig,
     desks: dict[bytes, OfferDesk] | None = None,
     loop_out: LoopOutConfig | None = None,
+    is_checking: Callable[[], bool] = lambda: False,
 ) -> Iterator[int]:
     """Serve the API for the duration of a `with` block, and yield its port. The wallets' workers serve `desks`.
+
+    Addresses wait while `is_checking()`, which means that the client may still turn out to be an old copy.
 
     Raises:
         ConfigError: the extra `http` is not installed, the certificate is unusable, or the port is taken.
@@ -59,7 +62,9 @@ def serving_http(
     tls = Tls(config.certificate, config.key) if config.certificate and config.key else None
     with (
         listening_socket("the HTTP API", config.host, config.port) as listener,
-        closing(Handlers(progress, datadir, keys, {} if desks is None else desks, loop_out)) as handlers,
+        closing(
+            Handlers(progress, datadir, keys, {} if desks is None else desks, loop_out, is_checking)
+        ) as handlers,
     ):
         connections = Connections(create_app(progress, handlers, config.requests_per_second), tls)
         with running(progress, "http", connections.accept(listener)):

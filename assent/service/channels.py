@@ -61,13 +61,20 @@ class ChannelWorker:
     """Takes, in each round, all steps that are due for all payments and invoices."""
 
     def __init__(
-        self, client: ClientSession, wallet: SyncedWallet, line: NewsLine, desk: OfferDesk | None = None
+        self,
+        client: ClientSession,
+        wallet: SyncedWallet,
+        line: NewsLine,
+        desk: OfferDesk | None = None,
+        is_checking: Callable[[], bool] = lambda: False,
     ) -> None:
         self._datadir, self._ledger, self._line = client.party.datadir, wallet.ledger, line
         self._desk = desk or OfferDesk(self._datadir)
         self._suspended = SuspendedDevices(client, wallet)
         authority = Authority.of(client, wallet.ledger.wallet_id)
-        self._payments = PaymentDriver(wallet, line, authority, holds_back=self._suspended.bars)
+        self._payments = PaymentDriver(
+            wallet, line, authority, holds_back=self._suspended.bars, is_checking=is_checking
+        )
         self._invoices, self._capacity = (
             InvoiceWatch(wallet.ledger, line),
             CapacityWatch(wallet, line, self._check),
@@ -169,6 +176,7 @@ def drive_channels(
     wallet_id: bytes,
     roster: Callable[[], Roster | None],
     desk: OfferDesk | None = None,
+    is_checking: Callable[[], bool] = lambda: False,
 ) -> None:
     """Run a wallet's worker until config.yaml, the wallet database or `roster()` is replaced."""
     watch = FileWatch.of_log(datadir, datadir.config_file, datadir.coins_file(wallet_id))
@@ -184,7 +192,7 @@ def drive_channels(
         with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             before = files()
             with news_line(client, wallet.known.wallet) as line:
-                worker = ChannelWorker(client, wallet, line, desk)
+                worker = ChannelWorker(client, wallet, line, desk, is_checking)
                 while files() == before:
                     pause_s = worker.busy_pause_s if worker.step() else _IDLE_PAUSE_S
                     watch.wait(pause_s, worker.rests_until(), line.connection.pollables, gather_s=_GATHER_S)

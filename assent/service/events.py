@@ -12,12 +12,16 @@ __all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
 
 
 class HoldChecked(Event, frozen=True):
-    """A wallet's programs or payments wait for the owner if `is_held`, and its queue if `lacks_coordinator`."""
+    """A wallet's programs or payments wait for the owner if `is_held`, and its queue if `lacks_coordinator`.
+
+    `has_looked` is True once its worker has tried the coordinators, the node beside and the chain.
+    """
 
     level: ClassVar[Level] = Level.DETAIL
     wallet_id: bytes
     is_held: bool
     lacks_coordinator: bool
+    has_looked: bool
 
     def describe(self) -> str:
         """Return whether the wallet is held."""

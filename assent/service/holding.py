@@ -37,6 +37,7 @@ class HoldWatch:
         self._hold: Hold | None = None
         self._is_blocked = False
         self._is_node_sure = False
+        self._has_tried = False
         self._node_awaited_until = time.monotonic() + _NODE_WAIT_S
         self.is_held = False
 
@@ -52,6 +53,7 @@ class HoldWatch:
         client = None if ledger.has_asked else self._client
         self._is_node_sure = ask_for_missed(client, self._wallet, awaits_node=awaits_node)
         self._retry.postpone()
+        self._has_tried = self._is_node_sure or not awaits_node
         self._is_blocked = not (ledger.has_asked or awaits_node) and ledger.index.queue.has_waiting()
         if self._is_blocked:
             error = PeerError(_NO_ANSWER, code="coordinator-unreachable")
@@ -80,4 +82,5 @@ class HoldWatch:
             self._wallet.progress(ServiceTrouble.of(f"wallet {hold.wallet}", error))
         self._hold = hold
         self.is_held = hold is not None or bool(held_payments(ledger))
-        self._wallet.progress(HoldChecked(ledger.wallet_id, self.is_held, self._is_blocked))
+        has_looked = self._has_tried and (ledger.has_read_chain or bool(self._wallet.trouble))
+        self._wallet.progress(HoldChecked(ledger.wallet_id, self.is_held, self._is_blocked, has_looked))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import ExitStack
 from threading import Thread
 from typing import TYPE_CHECKING
@@ -31,8 +32,15 @@ _LONGEST_RETRY_S = 5.0
 class OptionalParts:
     """Starts the deliveries and the listeners. `settings` has the defaults until service.yaml is valid."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    def __init__(
+        self,
+        progress: Progress,
+        datadir: DataDir,
+        keys: Keys,
+        is_checking: Callable[[], bool] = lambda: False,
+    ) -> None:
         self._progress, self._datadir, self._keys = progress, datadir, keys
+        self._is_checking = is_checking
         self.settings = ServiceConfig()
         self.stopped: dict[StoppedPart, str] = {}
         """Why each part that should run does not."""
@@ -85,7 +93,13 @@ class OptionalParts:
 
             self._stack.enter_context(
                 serving_http(
-                    self._progress, self._datadir, self._keys, config, self.desks, self.settings.loop_out
+                    self._progress,
+                    self._datadir,
+                    self._keys,
+                    config,
+                    self.desks,
+                    self.settings.loop_out,
+                    self._is_checking,
                 )
             )
 

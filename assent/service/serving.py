@@ -71,7 +71,7 @@ def serve(
             if party.roster is not None:
                 check_member(party)
         board = StatusBoard(progress)
-        parts = OptionalParts(board.report, datadir, keys)
+        parts = OptionalParts(board.report, datadir, keys, board.start_check.is_running)
         parts.start()
         start_completing(progress, datadir, keys)
         requests = OpenRequests(progress, datadir, keys)
@@ -194,6 +194,7 @@ class _Wallets:
         if self._retry.is_due and (is_urgent or time.monotonic() >= self._read_at):
             self._read_at = time.monotonic() + _READ_EVERY_S
             self._follow_log()
+        self.board.start_check.expect(self._changed)
         # A thread that is alive may be about to end without having seen the change, so the wallet stays listed.
         for wallet_id in self._changed - self._working:
             self._changed.remove(wallet_id)
@@ -229,10 +230,13 @@ class _Wallets:
         from assent.service.channels import drive_channels
 
         desk = self._parts.desks.setdefault(wallet_id, OfferDesk(self._datadir))
+        is_checking = self.board.start_check.is_running
         retry = Retry(_LONGEST_CHANNEL_RETRY_S)
         while True:
             try:
-                drive_channels(self.board.report, self._datadir, self._keys, wallet_id, self.roster, desk)
+                drive_channels(
+                    self.board.report, self._datadir, self._keys, wallet_id, self.roster, desk, is_checking
+                )
                 retry = Retry(_LONGEST_CHANNEL_RETRY_S)
             except Exception as error:
                 retry.postpone()

@@ -17,6 +17,7 @@ from assent.service.events import (
     HoldChecked,
     LoopOutsChecked,
 )
+from assent.service.start_check import StartCheck
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
@@ -41,6 +42,7 @@ class StatusBoard:
         self._channels: dict[str, tuple[float, ChannelHealth | None]] = {}
         self._holds: dict[bytes, HoldChecked] = {}
         self._loops: dict[str, tuple[ChannelFinding, ...]] = {}
+        self.start_check = StartCheck()
 
     def report(self, event: Event) -> None:
         """Note the result of a sync or of a check of channels, and pass any other event on."""
@@ -55,6 +57,8 @@ class StatusBoard:
             return
         if isinstance(event, HoldChecked):
             self._holds[event.wallet_id] = event
+            if event.has_looked:
+                self.start_check.note_done(event.wallet_id)
             return
         if not isinstance(event, ChainChecked):
             self._progress(event)
@@ -70,6 +74,7 @@ class StatusBoard:
         """Drop the news of a wallet that needs no more work."""
         self._wallets.pop(wallet_id, None)
         self._holds.pop(wallet_id, None)
+        self.start_check.note_done(wallet_id)
 
     def status(self, followed: Iterable[bytes], *, has_coordinator: bool | None) -> ServiceStatus:
         """Return the reply to `status`, given the ids of the wallets that have a thread."""

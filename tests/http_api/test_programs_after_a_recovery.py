@@ -14,13 +14,17 @@ from worlds.served import FRIEND
 
 from assent import Wallet
 from assent._client.held_programs import hold_of
+from assent._client.service_config import HttpConfig
 from assent.cli.commands import run
+from assent.events import ignore
+from assent.http.server import serving_http
 from cluster.devices.client_wallets import NO_REQUEST, ClientWallets, Proposed
 from cluster.errors import Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened, unseal_seed
+from cluster.protocol.records.own import BehindSign, ClientBehind
 
 CLIENT = DataDir(Path("client"), "regtest")
 HELD = (409, "programs-held")
@@ -104,3 +108,18 @@ def test_a_script_that_gives_the_commands_a_key_waits_too(pocket):
     pocket("service", "resume", "--next-index", "3", "--forget-keys")
     assert pocket(*receive, "--key", "order-3")["index"] == 3
     assert pocket(*pay, "--key", "order-3")["outcome"] == "paid"
+
+
+def test_an_address_waits_for_the_start_check(api: PaperApi):
+    def hold_on_second_look():
+        yield True
+        with opened(CLIENT) as party:
+            party.append_records(ClientBehind(1, BehindSign.SPEND))
+        yield False
+
+    api.pocket("service", "resume", "--next-index", "3", "--forget-keys")
+    looks = hold_on_second_look()
+    with serving_http(
+        ignore, CLIENT, api.keys, HttpConfig(port=0), is_checking=lambda: next(looks)
+    ) as api.port:
+        assert api.client("receive").post("addresses", {"key": "order-3"}).error == HELD

@@ -297,3 +297,27 @@ def test_a_rescue_withdraws_queued_payments(tmp_path, monkeypatch, capsys, by):
     pocket.work()
     assert 2 not in pocket.payees(mined=True)
     assert pocket.statuses(2) == ["withdrawn"]
+
+
+def test_the_start_check_ends_only_after_the_first_sync_has_held_the_client(pocket):
+    pocket.queue_and_copy(1)
+    pocket.work()
+    pocket.restore()
+    pocket.skip(24 * 9)
+    pocket.events.clear()
+    pocket.world.hook = lambda sent: [] if sent.kind is Kind.ACTIVITY else pocket._divert(sent)
+    pocket.work(0)
+    board = StatusBoard(lambda _: None)
+    board.start_check.expect([pocket.wallet.wallet_id])
+    while board.start_check.is_running():
+        board.report(pocket.events.pop(0))
+    assert board.status([], has_coordinator=None).is_held
+
+
+def test_the_start_check_does_not_wait_for_ever(pocket):
+    check = StatusBoard(lambda _: None).start_check
+    check.expect([b"fast", b"slow"])
+    check.note_done(b"fast")
+    assert check.is_running()
+    pocket.world.advance(15_001)
+    assert not check.is_running()

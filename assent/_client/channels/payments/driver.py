@@ -57,7 +57,8 @@ _ABOUT_ONE_INVOICE = frozenset(PayTrouble) - {PayTrouble.BUSY}
 class PaymentDriver:
     """Drives all of a wallet's payments through channels, or `only` one. Call `step` again and again.
 
-    `holds_back` returns True for a payment that must not get a request yet.
+    `holds_back` returns True for a payment that must not get a request yet. While `is_checking()`, the client may
+    still turn out to be an old copy, so no payment gets a request or expires without one.
     """
 
     def __init__(
@@ -68,9 +69,11 @@ class PaymentDriver:
         *,
         only: bytes = b"",
         holds_back: Callable[[Payment], bool] = lambda payment: False,
+        is_checking: Callable[[], bool] = lambda: False,
     ) -> None:
         self._ledger, self._index = wallet.ledger, wallet.ledger.index
         self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
+        self._is_checking = is_checking
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
         self._repeats = Repeats(FIRST_PAUSE_MS if only else LONGEST_PAUSE_MS)
         self._connection_mark = line.connection_mark
@@ -142,6 +145,8 @@ class PaymentDriver:
         return [payment for payment in waiting if not payment.is_doubted and not self._holds_back(payment)]
 
     def _has_work(self) -> bool:
+        if self._is_checking():
+            return False
         if self._index.channels.overdue(self._ledger.now_ms()):
             return True
         if self.has_queue and time.monotonic() < self._stored_at + _GATHER_S:
@@ -152,6 +157,8 @@ class PaymentDriver:
     # Requests.
 
     def _store_requests(self) -> bool:
+        if self._is_checking():
+            return False
         now_ms = self._ledger.now_ms()
         if stops := [expiry(payment_id, now_ms) for payment_id in self._index.channels.overdue(now_ms)]:
             self._ledger.append(stops)
