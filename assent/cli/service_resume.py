@@ -43,7 +43,7 @@ _WITH_TXID = re.compile(r"(.+)=([0-9a-fA-F]{8,64})")
     "--paid",
     multiple=True,
     metavar="ID[=TXID]",
-    help="A listed spend paid this held payment (id or key). Repeatable.",
+    help="This held payment (id or key) is paid: by a listed spend, or as an invoice. Repeatable.",
 )
 @click.option(
     "--unpaid", multiple=True, metavar="ID", help="Nothing paid this held payment, so it goes on. Repeatable."
@@ -142,7 +142,7 @@ def _lines(review: HoldReview) -> Iterator[str]:
         if payment.paid_by:
             yield f"  matches {', '.join(payment.paid_by)}"
         elif payment.may_be_paid:
-            yield "  may be paid; wait for a confirmation, or ask the payee before you give --unpaid"
+            yield "  may be paid; wait for a confirmation, or ask the payee before you give --paid or --unpaid"
         else:
             yield "  matches no listed spend"
 

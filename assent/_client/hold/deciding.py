@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from assent._client.hold.review import Doubts, UnrecordedSpend
-from assent._client.payment_state.doubts import doubted_ids, owed_outputs
+from assent._client.payment_state.doubts import called_paid, doubted_ids, owed_outputs
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from assent._client.payments.repeats import find_named
@@ -19,6 +19,7 @@ from cluster.errors import UsageError
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import MissedSpend, PaymentReleased
 from cluster.protocol.records.payments import (
+    PaymentKind,
     PaymentOutput,
     PaymentRecord,
     QueuedRecord,
@@ -34,7 +35,8 @@ class Decisions:
     """What the owner says about held payments, each of which is named by its id or key.
 
     Attributes:
-        paid: payments, each with the start of the txid that paid it. That may be empty if only one spend can have.
+        paid: payments, each with the start of the txid that paid it. That may be empty if only one spend can have,
+            and for an invoice that no listed spend has paid.
         unpaid: payments that nothing has paid. They go on, or expire if their deadline has passed.
         accept_matches: a payment is paid if just one confirmed spend, of this client, pays it and no equal one.
         pay_unmatched: a payment is unpaid if it is no invoice, and no listed spend pays any of its payees.
@@ -54,10 +56,14 @@ class Decided:
         self._doubts = Doubts(ledger)
         self._undecided = {payment.id: payment for payment in self._doubts.matches}
         self.paid: dict[UnrecordedSpend, list[Payment]] = {}
+        self.paid_invoices: list[Payment] = []
         self.unpaid = [self._take(name) for name in decisions.unpaid]
         for name, digits in decisions.paid:
             payment = self._take(name)
-            self.paid.setdefault(self._named_spend(payment, digits), []).append(payment)
+            if not digits and self._needs_no_spend(payment):
+                self.paid_invoices.append(payment)
+            else:
+                self.paid.setdefault(self._named_spend(payment, digits), []).append(payment)
         if decisions.accept_matches:
             self._accept_matches()
         for payment in self.undecided if decisions.pay_unmatched else ():
@@ -79,7 +85,7 @@ class Decided:
         records: list[Body] = [PaymentReleased(now_ms, payment_id, b"") for payment_id in released]
         for spend, payments in self.paid.items():
             records += _paid_records(spend, payments, now_ms)
-        return records
+        return [*records, *(called_paid(payment.id, now_ms) for payment in self.paid_invoices)]
 
     def _take(self, name: str) -> Payment:
         payment_id = find_named(self._ledger, name)
@@ -88,6 +94,13 @@ class Decided:
                 f"payment {payment_id.hex()[:12]} is named twice, is not held, or is held as a part of its batch"
             )
         return self._undecided.pop(payment_id)
+
+    def _needs_no_spend(self, payment: Payment) -> bool:
+        """Return True for an invoice that only channels or another swap can have paid."""
+        if payment.record.kind is not PaymentKind.INVOICE or self._doubts.matches[payment]:
+            return False
+        state = self._ledger.state_of(payment.id)
+        return not state.exposed(state.payments[payment.id])
 
     def _named_spend(self, payment: Payment, digits: str) -> UnrecordedSpend:
         named = (s for s in self._doubts.matches[payment] if shown_txid(s.txid).startswith(digits.lower()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import chain
 
 from msgspec import Struct
 
@@ -111,11 +112,12 @@ def _store(wallet: SyncedWallet, next_index: int, decided: Decided) -> Resumed:
     with book.writing():
         book.scans.recheck_handed_out()
     wallets = ledger.client_wallets()
+    paid = chain(*decided.paid.values(), decided.paid_invoices)
     return Resumed(
         wallet.known.wallet.charter.name,
         max(ledger.used.next_address, book.next_index(RECEIVE)),
         tuple(name for name, entry in wallets.wallets.items() if hold_of(wallets, entry.charter.wallet_id)),
-        paid=tuple(payment.id.hex() for payments in decided.paid.values() for payment in payments),
+        paid=tuple(payment.id.hex() for payment in paid),
         unpaid=tuple(payment.id.hex() for payment in decided.unpaid),
         undecided=tuple(payment.id.hex() for payment in decided.undecided),
     )

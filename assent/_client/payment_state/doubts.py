@@ -10,16 +10,18 @@ from assent._client.payment_state.model import SWEEPING
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.own import MissedSpend, PaymentReleased
-from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord
+from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, StopReason, StopRecord
 
 __all__ = [
     "DOUBT_TABLES",
     "NOT_DOUBTED",
     "Outputs",
+    "called_paid",
     "doubt_open_payments",
     "doubted_ids",
     "index_missed",
     "index_released",
+    "is_called_paid",
     "is_missed",
     "missed_spends",
     "open_bills",
@@ -80,6 +82,17 @@ def owed_outputs(record: PaymentRecord, outputs: Outputs) -> Counter[tuple[bytes
 def pays_any(outputs: Outputs, record: PaymentRecord) -> bool:
     """Return True if `outputs` give at least one of a payment's payees its amount."""
     return not owed_outputs(record, outputs).keys().isdisjoint(outputs)
+
+
+def called_paid(payment_id: bytes, now_ms: int) -> StopRecord:
+    """Return the stop of a held invoice that its owner calls paid, although no listed spend shows that."""
+    detail = "its owner says that a later copy of this client has paid it"
+    return StopRecord(now_ms, payment_id, b"", StopReason.DUPLICATE, detail)
+
+
+def is_called_paid(stop: StopRecord) -> bool:
+    """Return True for a stop from `called_paid`. No other duplicate has a detail."""
+    return stop.reason is StopReason.DUPLICATE and bool(stop.detail)
 
 
 def doubt_open_payments(db: Connection) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._client.payment_state.doubts import is_called_paid
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.sources import source_name
@@ -48,9 +49,14 @@ def was_refused(payment: Payment) -> bool:
 
 
 def is_perhaps_paid(payment: Payment) -> bool:
-    """Return True if nodes refused a payment because they know another of its invoice, or may have forgotten one."""
+    """Return True if nodes refused a payment because they know another of its invoice, or may have forgotten one.
+
+    A held invoice that its owner has called paid counts too, since the client has no proof of that.
+    """
     if payment.stop is None:
         return False
+    if is_called_paid(payment.stop):
+        return True
     if (channel := payment.channel) is None:
         return any(INVOICE_TWICE in refusal_codes(attempt) for attempt in payment.paying[-1:])
     if channel.result is None or channel.can_succeed:

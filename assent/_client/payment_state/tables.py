@@ -286,9 +286,9 @@ def _index_stop(db: Connection, entry: StopRecord, body: bytes, *, is_restored: 
             (body, entry.txid, entry.payment),
         )
         return
-    db.execute(  # a stop is permanent, and only a cancellation may follow it
+    db.execute(  # a stop is permanent, and only a cancellation or the owner's word that it is paid may follow it
         "UPDATE payment_record SET stop = ? WHERE id = ? AND (stop IS NULL OR ?)",
-        (body, entry.payment, entry.reason is StopReason.CANCEL),
+        (body, entry.payment, entry.reason is StopReason.CANCEL or doubts.is_called_paid(entry)),
     )
     queue.note_stopped(db, entry, body)
     channel_tables.note_stopped(db, entry.payment, is_restored=is_restored)

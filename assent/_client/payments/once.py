@@ -87,10 +87,12 @@ def check_unpaid(wallets: AllWallets, order: Order, replaced_id: bytes = b"") ->
 
 
 def check_not_in_doubt(wallets: AllWallets, invoice: Invoice) -> None:
-    """Raise Refused if nodes have refused a payment of an invoice as its second."""
+    """Raise Refused if nodes have refused a payment of an invoice as its second, or the owner has called it paid."""
     for earlier in bills.payments_of_invoice(wallets, invoice):
         if refusals.is_perhaps_paid(earlier.payment):
-            raise perhaps_paid(f"the nodes refused payment {earlier.payment.short_id} of this invoice")
+            raise perhaps_paid(
+                f"payment {earlier.payment.short_id} of this invoice was stopped as its second"
+            )
 
 
 def _check_not_paid_elsewhere(wallets: AllWallets, retried_id: bytes) -> None:

@@ -93,11 +93,11 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
     wallet = command.wallet
     wallet.locks.release(plan.payment.id)
     state, payment = _load(wallet, plan)
-    if not state.is_final(payment):
+    if not (state.is_final(payment) or state.is_in_doubt(payment)):  # the host has no request of a held one
         _drive(command, plan, quoted)
         state, payment = _load(wallet, plan)
     standing.check_not_failed(state, payment, plan.role, b"")
-    if not (state.has_paid(payment) or state.is_final(payment)):
+    if not (state.has_paid(payment) or state.is_final(payment) or state.is_in_doubt(payment)):
         pending = standing.still_open(state, payment)
         if reason := _held_by_provider(wallet, payment):
             raise Waiting(f"loop out {payment.short_id} {reason}", code=pending.code)
@@ -132,6 +132,8 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
         has_heard |= _has_news(payment, arrived)
         if state.is_final(payment):
             return True
+        if state.is_in_doubt(payment):
+            return False
         status, now_s = state.status(payment), time.monotonic()
         stage = status, payment.channel and payment.channel.progress
         if status is Status.BROADCAST and stage not in since:
