@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from assent._client.payment_state.facts import PaymentFacts
 from assent._client.payment_state.invoices import (
     lockup_failure,
 )
@@ -16,9 +15,6 @@ from assent._client.payment_state.model import (
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 
-if TYPE_CHECKING:
-    from assent._client.payment_state.machine import PaymentState
-
 __all__ = ["find_stop"]
 
 _REFUND_GRACE_BLOCKS = 144
@@ -30,8 +26,8 @@ _NO_RIVAL = (
 )
 
 
-def find_stop(state: PaymentState, payment: Payment) -> StopRecord | None:
-    """Return the failure of a driven payment, or of one of its attempts, or None. `state.due_stop` caches it."""
+def find_stop(state: PaymentFacts, payment: Payment) -> StopRecord | None:
+    """Return the failure of a driven payment, or of one of its attempts, or None."""
     if payment.stop is None and state.is_in_doubt(payment):
         return None
     status = state.status(payment)
@@ -45,7 +41,7 @@ def find_stop(state: PaymentState, payment: Payment) -> StopRecord | None:
     return None
 
 
-def _failure(state: PaymentState, payment: Payment) -> tuple[StopReason, str] | None:
+def _failure(state: PaymentFacts, payment: Payment) -> tuple[StopReason, str] | None:
     if payment.is_waiting:
         return _failure_in_queue(state, payment)
     intended, wanted = state.intended(payment), state.wanted(payment)
@@ -68,7 +64,7 @@ def _failure(state: PaymentState, payment: Payment) -> tuple[StopReason, str] | 
     return None
 
 
-def _failure_in_queue(state: PaymentState, payment: Payment) -> tuple[StopReason, str] | None:
+def _failure_in_queue(state: PaymentFacts, payment: Payment) -> tuple[StopReason, str] | None:
     if state.graph.is_current and any(map(state.has_paid, state.line(payment)[1:])):
         return StopReason.DUPLICATE, ""
     if state.graph.is_current and payment.record.replaces and state.equal_rival(payment):
@@ -79,7 +75,7 @@ def _failure_in_queue(state: PaymentState, payment: Payment) -> tuple[StopReason
     return StopReason.EXPIRED, obstacle and f"it could not be drafted in time: {obstacle}"[:MAX_NOTE_CHARS]
 
 
-def _is_late(state: PaymentState, payment: Payment, attempt: Attempt) -> bool:
+def _is_late(state: PaymentFacts, payment: Payment, attempt: Attempt) -> bool:
     if payment.is_funding and attempt.raw:
         return False  # the nodes that signed it let nothing else spend its coins
     is_signed_refund = payment.record.kind is PaymentKind.REFUND and attempt.raw
@@ -88,7 +84,7 @@ def _is_late(state: PaymentState, payment: Payment, attempt: Attempt) -> bool:
     return state.now_ms >= attempt.deadline_ms
 
 
-def _may_redraft(state: PaymentState, payment: Payment, displaced: Attempt) -> bool:
+def _may_redraft(state: PaymentFacts, payment: Payment, displaced: Attempt) -> bool:
     """Return True if only this client's own payments displaced the attempt, and other coins may replace it."""
     has_chosen_coins = any(attempt.record.has_chosen_coins for attempt in state.intended(payment))
     if payment.has_given_inputs or has_chosen_coins or displaced.record.instruction is None:
