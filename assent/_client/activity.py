@@ -68,12 +68,17 @@ class WalletActivity:
 
 
 def fetch_activity(
-    client: ClientSession, wallet: Wallet, *, is_mined: Callable[[bytes], bool] = lambda _: False
+    client: ClientSession,
+    wallet: Wallet,
+    *,
+    is_mined: Callable[[bytes], bool] = lambda _: False,
+    is_urgent: bool = False,
 ) -> WalletActivity:
     """Return the verified requests of the wallet's other clients, and warn if no coordinator lists them.
 
     If there has only ever been one client, nothing is sent. `is_mined` gets a raw signed transaction, and returning
-    True leaves out its request, which saves verifying it.
+    True leaves out its request, which saves verifying it. With `is_urgent`, the first whole list is enough, and
+    further pages do not extend the wait.
     """
     roster = client.party.need_roster()
     if not roster.has_had_several_clients:
@@ -82,7 +87,7 @@ def fetch_activity(
     with suppress(AuthenticationError, PeerError), client.line() as connection:
         search, step = connection.client.look_at_activity(wallet.wallet_id, system_clock(), os.urandom(32))
         connection.send(step)
-        _wait(connection, search)
+        _wait(connection, search, is_urgent=is_urgent)
     if search is None or not search.complete:
         client.progress(OtherClientsUnknown(search is not None and bool(search.too_old)))
     if search is None:
@@ -142,8 +147,11 @@ def _silent(roster: Roster, answered: Collection[bytes]) -> tuple[str, ...]:
     return tuple(entry.name for entry in roster.coordinators if entry.identity not in answered)
 
 
-def _wait(connection: ClientConnection, search: ActivitySearch) -> None:
+def _wait(connection: ClientConnection, search: ActivitySearch, *, is_urgent: bool = False) -> None:
     """Wait for every coordinator, for as long as pages keep arriving."""
+    if is_urgent:
+        connection.wait(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
+        return
 
     def while_pages_arrive(is_over: Callable[[], bool], wait_s: float) -> None:
         pages = search.pages

@@ -10,7 +10,7 @@ from assent._client.members.boards import node_beside
 from assent.node import Node
 from cluster.admin.recent_verbs import FetchRecent, ListRecent
 from cluster.admin.requests import GetStatus
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, UsageError, Waiting
 from cluster.process.party import Party
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, decode
@@ -40,6 +40,7 @@ class NodeActivity:
     seen_ms: dict[bytes, int] = field(default_factory=dict)
     quarantined_ms: int = 0
     is_complete: bool = False
+    has_timed_out: bool = False
 
     def note_check(self, quarantined_ms: int | None, *, is_settled: bool) -> None:
         """Take over the result of the node's rollback check."""
@@ -51,29 +52,40 @@ class NodeActivity:
 
 
 def ask_own_node(
-    party: Party, wallet_id: bytes, is_wanted: Callable[[bytes, bytes], bool], *, own: bool
+    party: Party,
+    wallet_id: bytes,
+    is_wanted: Callable[[bytes, bytes], bool],
+    *,
+    own: bool,
+    is_brief: bool = False,
 ) -> NodeActivity:
     """Return the requests of this client if `own`, and otherwise those of the others.
 
-    `is_wanted` gets a request's id, and its txid or empty bytes if it is unsigned.
+    `is_wanted` gets a request's id, and its txid or empty bytes if it is unsigned. `is_brief` waits a quarter as long.
     """
     activity = NodeActivity()
     try:
         if (datadir := node_beside(party.datadir)) is not None:
-            _ask(Node(datadir), ListRecent(wallet_id, party.part.identity, own), is_wanted, activity)
-    except (ClusterError, BadMessage, ValueError):
+            query = ListRecent(wallet_id, party.part.identity, own)
+            _ask(Node(datadir), query, is_wanted, activity, _WAIT_S / 4 if is_brief else _WAIT_S)
+    except (ClusterError, BadMessage, ValueError) as error:
+        activity.has_timed_out = isinstance(error, Waiting)
         if activity.answer is not NodeAnswer.QUARANTINED:
             activity.answer = NodeAnswer.SILENT
     return activity
 
 
 def _ask(
-    node: Node, query: ListRecent, is_wanted: Callable[[bytes, bytes], bool], activity: NodeActivity
+    node: Node,
+    query: ListRecent,
+    is_wanted: Callable[[bytes, bytes], bool],
+    activity: NodeActivity,
+    wait_s: float,
 ) -> None:
     try:
-        listed = node._call(query, _WAIT_S)
+        listed = node._call(query, wait_s)
     except UsageError:  # a process of release 14 lists nothing
-        heads = node._call(GetStatus(), _WAIT_S).heads
+        heads = node._call(GetStatus(), wait_s).heads
         activity.note_check(
             None if heads.quarantine is None else heads.quarantine.since_ms, is_settled=heads.settled
         )
@@ -84,7 +96,7 @@ def _ask(
             activity.seen_ms[bytes.fromhex(request_id)] = at_ms
     for _ in range(_MAX_FETCHES if activity.seen_ms else 0):
         missing = activity.seen_ms.keys() - {entry.request_id for entry in activity.entries}
-        reply = node._call(FetchRecent(query.wallet_id, b"".join(missing)), _WAIT_S)
+        reply = node._call(FetchRecent(query.wallet_id, b"".join(missing)), wait_s)
         activity.entries += (decode(bytes.fromhex(entry), ActivityEntry) for entry in reply.entries)
         if not reply.more:
             break

@@ -133,7 +133,7 @@ def start_finish(command: PaymentCommand, name: str, *, again: bool) -> Plan:
     """Sync, and store a transaction that was signed elsewhere as a payment, which the driver then broadcasts."""
     command.sync()
     command.wallet.online()
-    look_for_payments(None, command.wallet)
+    look_for_payments(command.unlocked(), command.wallet)
     return instruct_finish(command, name, again=again)
 
 

@@ -103,6 +103,11 @@ class SyncedWallet:
     channels_asked_ms: int = 0
     """When this process last got the channel host's status, in Unix milliseconds."""
     service_scan: ServiceScan | None = None
+    node_due_s: float = 0
+    glance_due_s: float = 0
+    """The monotonic times before which the own node is not asked for other clients' payments: for a plan or reply."""
+    glanced: set[bytes] = field(default_factory=set)
+    """The txids that the node listed at the last glance, which need not be verified again."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

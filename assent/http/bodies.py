@@ -296,6 +296,7 @@ class PaymentList(Struct, frozen=True):
 
     payments: tuple[PaymentInfo, ...]
     next: str | None
+    signed_elsewhere: tuple[PaymentInfo, ...] = ()
 
 
 class EventList(Struct, frozen=True):

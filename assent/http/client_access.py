@@ -30,8 +30,11 @@ class ClientAccess:
                 wallet.progress, party_of(wallet), self._keys, wallets_of_client(party_of(wallet))
             )
 
-    def synced(self, wallet: SyncedWallet) -> SyncedWallet:
-        """Sync a wallet for a new draft. Raise ChainError if the chain backend is unreachable."""
+    def synced(self, wallet: SyncedWallet, *, is_urgent: bool = False) -> SyncedWallet:
+        """Sync a wallet for a new draft. Raise ChainError if the chain backend is unreachable.
+
+        An urgent draft does without the other clients' payments.
+        """
         was_connected = wallet.source is not None
         wallet.sync()
         if was_connected and wallet.source is None:
@@ -39,7 +42,7 @@ class ClientAccess:
         wallet.online()
         with wallet.ledger.locked():
             party_of(wallet).load_roster()  # a client may have been added since the wallet was opened
-        if party_of(wallet).need_roster().has_had_several_clients:
+        if party_of(wallet).need_roster().has_had_several_clients and not is_urgent:
             look_at_other_clients(self.session(wallet), wallet)
         return wallet
 

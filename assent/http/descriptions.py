@@ -174,6 +174,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "preimage": "The receipt of a payment through channels, once it is paid.",
         "source": "The Lightning address, the host of the LNURL or the `offer:ID` that gave its invoice, if any.",
         "fee_msat": "The routing fee of such a payment, once the members have certified it.",
+        "perhaps_paid": "True if it has failed, but the bill may be paid elsewhere. Ask the payee first.",
     },
     "EventQuery": {
         "after": "The cursor of the last reply or event that you have handled. Without it, start at the beginning.",
@@ -250,11 +251,15 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "and `confirmed` once the preimage is known.",
         "members": "If it is a batch, the number of payments in it; otherwise 0.",
         "retried_by": "The id of the later payment that retries this one, and may have paid its payees.",
+        "perhaps_paid": "True if it has failed, but the bill may be paid elsewhere. Ask the payee first.",
+        "equal_elsewhere": "While it is open, the txid of another client's transaction that pays the same.",
     },
     "PaymentKind": {"": "What a payment is for. Those of this API are `pay` or `invoice`."},
     "PaymentList": {
         "": "A page of payments.",
         "payments": "The payments, newest first.",
+        "signed_elsewhere": "The unconfirmed payments that were signed for another client, whose coins are reserved. "
+        "Only the first page has them, and only without a filter or with the status `signed`.",
         "next": "The value of `before` for the next page, or null on the last. Follow it even if this page is empty.",
     },
     "PaymentQuery": {

@@ -23,7 +23,9 @@ from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
 from assent._client.payment_state.event_log import EventLog
-from assent._client.payments.paging import page_of_payments, payment_with_id, wallet_with_id, wallet_with_key
+from assent._client.payment_state.model import Status
+from assent._client.payments.listing import list_elsewhere, listed_with_id
+from assent._client.payments.paging import page_of_payments, wallet_with_id, wallet_with_key
 from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo, known_outcome
 from assent._client.payments.starting import PaymentPlanner
@@ -229,12 +231,15 @@ class Handlers:
             ),
         )
         payments = tuple(_shown_to(call.token, info) for info in page.payments)
-        return Reply(bodies.PaymentList(payments, None if page.next is None else page.next.hex()))
+        elsewhere: tuple[PaymentInfo, ...] = ()
+        if (before, key, query.payment_hash) == (None, None, None) and query.status in (None, Status.SIGNED):
+            elsewhere = await self._reads.run(call.wallet, call.token, list_elsewhere)
+        return Reply(bodies.PaymentList(payments, None if page.next is None else page.next.hex(), elsewhere))
 
     async def get_payment(self, call: Call[bodies.Nothing]) -> Reply:
         """Return one payment."""
         holder = await self._holder(call)
-        info = await self._reads.run(holder, call.token, lambda w: payment_with_id(w, call.payment_id))
+        info = await self._reads.run(holder, call.token, lambda w: listed_with_id(w, call.payment_id))
         return Reply(bodies.StoredPayment(_shown_to(call.token, info)))
 
     async def _holder(self, call: Call[_Input]) -> str:
@@ -270,7 +275,9 @@ class Handlers:
             if error.code != "backend-unreachable":
                 raise
             info = await self._chain.run(
-                holder, call.token, lambda wallet: change(self._client.synced(wallet))
+                holder,
+                call.token,
+                lambda wallet: change(self._client.synced(wallet, is_urgent=role is Role.CANCEL)),
             )
         return Reply(_with_outcome(info, call.token))
 

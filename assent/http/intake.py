@@ -11,6 +11,7 @@ from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.payments.accepting import Accepted, Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
+from assent._client.payments.other_clients import glance_at_own_node
 from assent._client.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, PaymentRequest
 from assent.http.orders import invoice_order, payment_order
@@ -84,6 +85,8 @@ class Intake:
     def _accept(self, wallet: SyncedWallet, group: Sequence[_Waiting]) -> list[Accepted | ClusterError]:
         parsed = [_submission(wallet, waiting) for waiting in group]
         valid = [submission for submission in parsed if isinstance(submission, Submission)]
+        if any(submission.order.is_plain for submission in valid):
+            glance_at_own_node(wallet)  # so that the reply can warn of another client's equal payment
         results = iter(accept(wallet, self.authority_of(wallet), valid, CHANNEL_INTAKE) if valid else ())
         return [next(results) if isinstance(entry, Submission) else entry for entry in parsed]
 

@@ -17,7 +17,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
-from assent._client.payments.plan import Plan, commit
+from assent._client.payments.plan import Plan, StalePlan, commit
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo
@@ -35,6 +35,7 @@ from cluster.protocol.inputs.sources import linked_source, names_source, read_so
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
+    ConfirmDraft,
     DraftBump,
     DraftCancel,
     Drafted,
@@ -142,6 +143,13 @@ class DeviceInstructions:
                 self._allowance.add(device, plan.attempt)
             self._drafts.issue(wallet, device, _Draft(plan, None), token)
         return Accepted(shown_payment(wallet, device, plan.payment.id), plan.was_broadcast)
+
+    def is_urgent(self, wallet: SyncedWallet, device: str, wish: object) -> bool:
+        """Return True if `wish` drafts or confirms a cancellation; see `Plan.is_urgent`."""
+        if isinstance(wish, ConfirmDraft):
+            with suppress(StalePlan):
+                return self._drafts.find(wallet, device, wish.token).plan.is_urgent
+        return isinstance(wish, DraftCancel)
 
     def stored_plan(self, wallet: SyncedWallet, device: str, token: bytes) -> Plan:
         """Return the plan that `confirm` has just stored for this token."""

@@ -16,6 +16,7 @@ from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.labels import payment_title
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payments.listing import find_payment, list_payments
+from assent._client.payments.other_clients import glance_at_own_node
 from assent._client.payments.repeats import find_named
 from assent._client.payments.results import PaymentInfo, payment_info, payment_result
 from assent._client.payments.standing import check_not_failed, is_sent, still_open
@@ -127,6 +128,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     The page asks for at most `MAX_HISTORY` transactions, and gets a payee's name or the note where there is no label.
     `assent history` asks for more, and gets only real labels.
     """
+    glance_at_own_node(wallet)
     funds = convert(holdings.balance(wallet), payloads.Funds, from_attributes=True)
     fresh = holdings.freshness(wallet)
     history = holdings.history(wallet, limit) if limit else History((), (), frozenset(), {})
@@ -236,9 +238,13 @@ def _outside_history(wallet: SyncedWallet, limit: int) -> list[PaymentInfo]:
     """Return the open and lately stopped payments that have no transaction in the history, newest first."""
     since_ms = wallet.ledger.now_ms() - _STOPPED_MS
 
+    def is_elsewhere(info: PaymentInfo) -> bool:
+        return info.origin is Origin.CHAIN and wallet.ledger.index.load(bytes.fromhex(info.id)) is None
+
     def is_listed(info: PaymentInfo) -> bool:
         if info.status in HOLDING:
-            return info.status in (Status.QUEUED, Status.AWAITING_APPROVAL)
+            return info.status in (Status.QUEUED, Status.AWAITING_APPROVAL) or is_elsewhere(info)
         return info.status in (Status.WITHDRAWN, Status.FAILED) and info.created_ms > since_ms
 
-    return list(filter(is_listed, reversed(list_payments(wallet, limit))))[:limit] if limit else []
+    listed = filter(is_listed, reversed(list_payments(wallet, limit) if limit else ()))
+    return sorted(listed, key=is_elsewhere)[:limit]  # another client's must not push out this one's

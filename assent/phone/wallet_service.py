@@ -237,7 +237,7 @@ class PhoneWalletService:
         device: str,
         wish: _Instructing,
     ) -> Result:
-        if self.roster.has_had_several_clients:
+        if self.roster.has_had_several_clients and not self._instructions.is_urgent(wallet, device, wish):
             look_at_other_clients(self._session(wallet), wallet)
         match wish:
             case payloads.DraftTransfer():

@@ -177,7 +177,8 @@ class Rounds:
     def _request(self, step: _Step) -> None:
         try:
             if step.action is _Action.REDRAFT:
-                look_at_other_clients(self._client, self._wallet)
+                if step.payment.stop is None and not step.payment.has_given_inputs:  # see `Plan.is_urgent`
+                    look_at_other_clients(self._client, self._wallet)
                 self._driver.seek_signature(step.payment.id)
                 self._postpone(step)
             else:

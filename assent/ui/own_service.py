@@ -185,7 +185,8 @@ class OwnService:
 
     def _confirm(self, party: Party, wallet: SyncedWallet, token: bytes, keys: UnlockedKeys) -> Result:
         client = _session(party, keys)
-        if party.need_roster().has_had_several_clients:
+        is_urgent = self._instructions.is_urgent(wallet, HERE, payloads.ConfirmDraft(token))
+        if party.need_roster().has_had_several_clients and not is_urgent:
             look_at_other_clients(client, wallet)
             self._others[wallet.ledger.wallet_id] = time.time(), wallet.others
         accepted = self._instructions.confirm(wallet, HERE, token, client)

@@ -125,7 +125,8 @@ def _people(asks: Sequence[Ask], roster: Roster) -> Facts:
 
 def payment_options(payment: PaymentShown, wallet: Wallet, *, is_own: bool) -> Facts:
     """Return whether this device can cancel a payment or raise its fee, and how many nodes must sign it."""
-    is_signed = payment.status in ("signed", "broadcast")
+    # Only a client's terminal finishes or cancels what was signed elsewhere.
+    is_signed = payment.status == "broadcast" or (payment.status == "signed" and payment.origin != "chain")
     is_open = is_signed or payment.status in ("queued", "awaiting_approval")
     route = wallet.routes.get(payment.attempts[-1].leaf if payment.attempts else "", wallet.routes[""])
     is_by_channel = payment.kind == "invoice" and not payment.attempts and is_channel_wallet(wallet.charter)

@@ -249,11 +249,12 @@ def test_an_open_rescue_of_its_change_does_not_hold_back_a_signed_cancellation(p
 
 
 def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
-    def look(command):
-        command.wallet.others = (command.wallet.book.coins()[0].coin.outpoint,)
+    def look(client, wallet):
+        wallet.others = (wallet.book.coins()[0].coin.outpoint,)
+        return True
 
     pocket.earn(COIN, COIN, COIN)
-    monkeypatch.setattr("assent._client.payments.command.PaymentCommand._look_at_others", look)
+    monkeypatch.setattr("assent._client.rescue.rescue.look_before_rescue", look)
     for module in ("assent._client.rescue.coins", "assent._client.payments.coins"):
         monkeypatch.setattr(f"{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob"))
     ask(pocket, fails=0)

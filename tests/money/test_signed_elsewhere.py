@@ -180,7 +180,7 @@ def test_finish_does_not_repeat_a_bill_that_was_paid_since(offices):
 def test_finish_sends_nothing_that_may_fund_a_channel(offices, monkeypatch):
     name = offices.signed(0, 30_000).txid[::-1].hex()
     offices.pocket(*LIST)
-    monkeypatch.setattr("assent._client.payments.adopting.is_channel_wallet", lambda _: True)
+    monkeypatch.setattr("assent._client.payments.finish_checks.is_channel_wallet", lambda _: True)
     assert offices.pocket(*FINISH, name, fails=4)["error"]["code"] == "not-finishable"
 
 

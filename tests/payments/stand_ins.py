@@ -111,7 +111,9 @@ class Setting:
         patch.setattr("assent._client.state.read_config", lambda _: CONFIG)
         patch.setattr(
             "assent._client.payments.other_clients.fetch_activity",
-            lambda client, _, is_mined: client.coordinator.activity(client.party.part.identity, is_mined),
+            lambda client, _, is_mined, is_urgent=False: client.coordinator.activity(
+                client.party.part.identity, is_mined
+            ),
         )
         patch.setattr(
             "assent._client.lost_requests.fetch_own_requests",

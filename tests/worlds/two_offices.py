@@ -50,7 +50,11 @@ class Offices:
         patch.setattr(ClientSession, "line", lambda _: self._line())
         patch.setattr("assent._client.node_activity.node_beside", lambda _: self.home.datadir)
         patch.setattr("assent._client.node_activity._WAIT_S", 30)
-        for clock in ("assent._client.activity.system_clock", "assent._client.signing.closing.now"):
+        for clock in (
+            "assent._client.activity.system_clock",
+            "assent._client.signing.closing.now",
+            "assent._client.signing.forecasts.now",
+        ):
             patch.setattr(clock, lambda: self.world.now)
 
     @contextmanager
@@ -70,14 +74,14 @@ class Offices:
             with synced_wallet(ignore, datadir, KnownWallet.of(wallet_of(book, "")), party) as wallet:
                 yield ClientSession(ignore, party, self.world.keys["client"], book), wallet
 
-    def signed(self, coin: int, sats: int, by: str = "laptop") -> ChainTx:
+    def signed(self, coin: int, sats: int, by: str = "laptop", also: tuple[Payment, ...] = ()) -> ChainTx:
         """Have the nodes sign a payment that nobody broadcasts, and that our client's log lacks."""
         world, wallet = self.world, self.pocket.wallet
         machine = world.seats[by].machine
         psbt = build_psbt(
             wallet.public,
             coins=[self.coins[coin]],
-            payments=[Payment(PAID, sats)],
+            payments=[Payment(PAID, sats), *also] if sats else list(also),
             fee_sats=400,
             change=WalletPath(1, 1),
         )

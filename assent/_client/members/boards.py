@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from assent._client.session import ClientSession
 
 __all__ = [
+    "RESCUE_WAIT_S",
     "RESTARTING",
     "barred_parties",
     "rescuer_of",
@@ -39,6 +40,9 @@ __all__ = [
 
 
 _CATCH_UP_S = 10.0
+
+RESCUE_WAIT_S = 1.0
+"""How long a rescue waits for a reply of the node beside its client, which may hang."""
 
 
 def node_beside(client: DataDir) -> DataDir | None:
@@ -60,14 +64,14 @@ def present_roster(node: Node) -> Roster:
     return board_of(node.export_members()).roster
 
 
-def barred_parties(client: DataDir) -> frozenset[bytes]:
+def barred_parties(client: DataDir, timeout_s: float | None = None) -> frozenset[bytes]:
     """Return the identity keys that the node on a client's device has suspended or knows to be removed.
 
     Raises ClusterError if there is such a node and it cannot say.
     """
     if (node := node_beside(client)) is None:
         return frozenset()
-    shown = known_members(node)
+    shown = known_members(node, timeout_s)
     barred = (*shown.former, *(member for member in shown.members if member.suspended))
     return frozenset(bytes.fromhex(member.identity) for member in barred)
 
@@ -75,7 +79,7 @@ def barred_parties(client: DataDir) -> frozenset[bytes]:
 def rescuer_of(client: DataDir) -> DataDir:
     """Return the party that asks for a rescue: the client, or the node beside it if that would refuse the client."""
     with suppress(ClusterError):  # nothing may hold up a rescue
-        if own_identity_beside(client.database) in barred_parties(client):
+        if own_identity_beside(client.database) in barred_parties(client, RESCUE_WAIT_S):
             return node_beside(client) or client
     return client
 

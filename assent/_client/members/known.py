@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from assent.node import process_of
 from cluster.admin.member_replies import MembersShown
+from cluster.admin.member_requests import ListMembers
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -25,7 +26,7 @@ _ASKS = 3
 _Known = TypeVar("_Known")
 
 
-def known_members(datadir: DataDir) -> MembersShown:
+def known_members(datadir: DataDir, timeout_s: float | None = None) -> MembersShown:
     """Return the members as a party's process shows them, or else as its records have them. Nothing is sent."""
 
     def look_up() -> MembersShown:
@@ -33,7 +34,11 @@ def known_members(datadir: DataDir) -> MembersShown:
 
         return recorded_members(datadir)
 
-    return ask_or_look_up(datadir, lambda: process_of(datadir).members(), look_up)
+    def ask() -> MembersShown:
+        process = process_of(datadir)
+        return process.members() if timeout_s is None else process._call(ListMembers(), timeout_s)
+
+    return ask_or_look_up(datadir, ask, look_up)
 
 
 def ask_or_look_up(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[], _Known]) -> _Known:

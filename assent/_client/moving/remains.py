@@ -84,7 +84,10 @@ def _unavailable(coins: CoinSet, unlocked_sats: int) -> Iterator[str]:
     if locked_sats := coins.total_sats(Use.AVAILABLE) - unlocked_sats:
         yield f"{sats(locked_sats)} is still locked by the recovery leaf's timelock"
     if taken := [held.coin for held in coins.by_use[Use.RESERVED] if held.coin.outpoint in coins.taken]:
-        yield f"{sats(_total(taken))} is being spent by client {', '.join(sorted(set(coins.taken.values())))}"
+        yield (
+            f"{sats(_total(taken))} is being spent by client {', '.join(sorted(set(coins.taken.values())))} "
+            "(if that is lost or stolen, `assent cancel` its signed payments, or take the coins with `pay --coins`)"
+        )
 
 
 def _open_payments(wallet: SyncedWallet) -> Iterator[str]:

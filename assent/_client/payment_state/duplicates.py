@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
@@ -10,14 +11,15 @@ from msgspec import structs
 from assent._client.payment_state.listed_spends import unsettled
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
+from cluster.io.walletdb.states import OnChain
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import Origin, PaymentRecord, StopReason, StopRecord
+from cluster.protocol.records.payments import Origin, PaymentOutput, PaymentRecord, StopReason, StopRecord
 from taproot import OutPoint
 
 if TYPE_CHECKING:
     from assent._client.payment_state.ledger import Ledger
 
-__all__ = ["equal_elsewhere", "paid_for", "reported_stop"]
+__all__ = ["equal_elsewhere", "note_mined_batch", "paid_for", "pays_all", "reported_stop"]
 
 _LATELY_MS = 86_400_000
 
@@ -35,8 +37,17 @@ class EqualSpend(NamedTuple):
     txid: bytes
 
 
-def equal_elsewhere(ledger: Ledger, fingerprint: bytes, coins: Collection[OutPoint]) -> EqualSpend | None:
-    """Return a spend from elsewhere that equals a plain payment from `coins`: unconfirmed, or of the last day."""
+def pays_all(payees: Sequence[tuple[bytes, int]], outputs: Sequence[PaymentOutput]) -> bool:
+    """Return True if there are `outputs`, and all of them are among these scripts and amounts."""
+    if not outputs or (outputs[0].script, outputs[0].sats) not in payees:
+        return False
+    return Counter((output.script, output.sats) for output in outputs) <= Counter(payees)
+
+
+def equal_elsewhere(
+    ledger: Ledger, fingerprint: bytes, outputs: Sequence[PaymentOutput], coins: Collection[OutPoint]
+) -> EqualSpend | None:
+    """Return a spend from elsewhere that pays the same as a payment from `coins`: unconfirmed, or of the last day."""
     for spend in unsettled(ledger.book, ledger.index.listed.equal(fingerprint), ledger.now_ms()):
         if spend.inputs.isdisjoint(coins):
             return EqualSpend(spend.client, spend.txid)
@@ -44,6 +55,29 @@ def equal_elsewhere(ledger: Ledger, fingerprint: bytes, coins: Collection[OutPoi
         record = decode(body, PaymentRecord)
         if record.origin is Origin.CHAIN and record.at_ms > ledger.now_ms() - _LATELY_MS:
             return EqualSpend(record.device, txid)
+    return _batch_with(ledger, outputs, coins) if outputs else None
+
+
+def note_mined_batch(ledger: Ledger, imported: PaymentRecord, txid: bytes) -> None:
+    """Let `equal_elsewhere` find each payee of a spend that was mined lately."""
+    if imported.at_ms > ledger.now_ms() - _LATELY_MS:
+        payees = [(output.script, output.sats) for output in imported.outputs]
+        ledger.index.listed.note_batch(txid, payees, imported.at_ms)
+
+
+def _batch_with(
+    ledger: Ledger, outputs: Sequence[PaymentOutput], coins: Collection[OutPoint]
+) -> EqualSpend | None:
+    listed, now_ms = ledger.index.listed, ledger.now_ms()
+    for txid in listed.batches_with(outputs[0]):
+        for spend in unsettled(ledger.book, filter(None, [listed.get(txid)]), now_ms):
+            if pays_all(spend.payees, outputs) and spend.inputs.isdisjoint(coins):
+                return EqualSpend(spend.client, txid)
+        owner = ledger.index.load(ledger.index.owner(txid) or b"")
+        if owner is not None and owner.is_imported and ledger.book.state(txid) is OnChain.CONFIRMED:
+            payees = [(output.script, output.sats) for output in owner.record.outputs]
+            if owner.record.at_ms > now_ms - _LATELY_MS and pays_all(payees, outputs):
+                return EqualSpend(owner.record.device, txid)
     return None
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._client.payment_state.duplicates import note_mined_batch
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.payment_state.missed import MissedSpends
@@ -52,6 +53,7 @@ def import_spends(ledger: Ledger) -> None:
                 except ValueError:  # a pruned backend gave no raw transaction
                     continue
                 records += (*missed.in_block(*imported), *imported)
+                note_mined_batch(ledger, imported[0], txid)
         if records:
             ledger.append(records)
         with ledger.book.writing() as db:

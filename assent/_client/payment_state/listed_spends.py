@@ -23,7 +23,12 @@ LISTED_TABLE = """
 CREATE TABLE IF NOT EXISTS listed_spend (txid BLOB PRIMARY KEY, client TEXT, fingerprint BLOB, is_signed INTEGER,
     seen_ms INTEGER, body BLOB) STRICT;
 CREATE INDEX IF NOT EXISTS listed_by_outputs ON listed_spend (fingerprint);
+CREATE TABLE IF NOT EXISTS batch_payee (script BLOB, sats INTEGER, txid BLOB, at_ms INTEGER,
+    UNIQUE (script, sats, txid)) STRICT;
+CREATE INDEX IF NOT EXISTS batch_payee_by_age ON batch_payee (at_ms);
 """
+
+_PAYEES_KEPT_MS = 86_400_000
 
 _ADD = """
 INSERT INTO listed_spend VALUES (?, ?, ?, ?, ?, ?)
@@ -122,6 +127,25 @@ class ListedSpends:
                 db.executemany("DELETE FROM listed_spend WHERE txid = ?", gone)
                 db.executemany(_ADD, rows)
                 db.executemany(_TRIM, {(spend.client, MAX_SIGNED) for spend in spends})
+        for spend in spends:
+            if spend.txid in live:
+                self.note_batch(spend.txid, spend.payees, now_ms)
+
+    def note_batch(self, txid: bytes, payees: Sequence[tuple[bytes, int]], at_ms: int) -> None:
+        """Index a spend from elsewhere by each payee, if it has several. That lasts a day, and while it is listed."""
+        if len(payees) > 1:
+            with self._book.writing() as db:
+                db.execute(
+                    "DELETE FROM batch_payee WHERE at_ms < ? AND txid NOT IN (SELECT txid FROM listed_spend)",
+                    (at_ms - _PAYEES_KEPT_MS,),
+                )
+                rows = [(*payee, txid, at_ms) for payee in payees]
+                db.executemany("REPLACE INTO batch_payee VALUES (?, ?, ?, ?)", rows)
+
+    def batches_with(self, output: PaymentOutput) -> list[bytes]:
+        """Return the txids of the newest few noted batches that have this output."""
+        query = "SELECT txid FROM batch_payee WHERE script = ? AND sats = ? ORDER BY at_ms DESC LIMIT 4"
+        return [txid for (txid,) in self._book.rows(query, output.script, output.sats)]
 
     def _read(self, query: str, *values: object) -> list[ListedSpend]:
         return [_decoded(body) for (body,) in self._book.rows(query, *values)]

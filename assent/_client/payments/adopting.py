@@ -12,9 +12,10 @@ from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.importing import listed_records
 from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Attempt, Payment, life_ms
+from assent._client.payment_state.model import Attempt, Payment, life_ms
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.drafting import AttemptTerms, record_of, selector_for
+from assent._client.payments.finish_checks import check_may_finish, check_not_frozen, check_still_due
 from assent._client.payments.intending import intent_coin, verified_intent
 from assent._client.payments.order import Intending
 from assent._client.payments.plan import Plan, following
@@ -24,16 +25,12 @@ from assent._client.payments.signed_elsewhere import named_elsewhere, signed_els
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
-from cluster.errors import ChainError, Refused, UsageError
+from cluster.errors import ChainError, UsageError
 from cluster.protocol.records.payments import Role, StopReason, StopRecord
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from policy.profile.wording import sats
 from taproot.choose import Draft
 
 __all__ = ["AdoptionPlanner", "instruct_finish"]
-
-_EQUAL_WITHIN_MS = 86_400_000
-"""An equal payment that began this long before the transaction was listed, or later, may be for the same bill."""
 
 
 class FinishPlanned(Event, frozen=True):
@@ -48,7 +45,8 @@ class FinishPlanned(Event, frozen=True):
         """Return what is paid, and who asked for it."""
         return (
             f"this broadcasts {self.summary}, with a fee of {sats(self.fee_sats)}; "
-            f"client {self.client} had it signed, and may have withdrawn it since"
+            f"client {self.client} had it signed, and may have withdrawn it since or been stolen; "
+            "the nodes do not judge it again"
         )
 
 
@@ -67,7 +65,8 @@ class AdoptionPlanner:
         wallet, spend = self.wallet, self.spend
         revision, state = wallet.ledger.revision, wallet.ledger.state()
         is_open = any(other.txid == spend.txid for other in signed_elsewhere(wallet))
-        if not is_open or not all(map(wallet.book.coin, spend.inputs)):
+        needed = all if self.cancel_fee is None else any  # one coin is enough to rule it out
+        if not is_open or not needed(map(wallet.book.coin, spend.inputs)):
             raise ChainError(
                 f"the coins of {shown_txid(spend.txid)} are spent, or come from a transaction that must be finished "
                 "first; see `assent payments`",
@@ -77,43 +76,11 @@ class AdoptionPlanner:
         plan = Plan(Role.PAY, record, revision, is_new=True, adopted=signed)
         if self.cancel_fee is not None:
             return self._cancel(plan, state, Attempt(signed, raw=spend.raw), self.cancel_fee)
-        self._check_may_finish(state)
-        if spend.payees and not self.again:
-            self._check_no_equal(Payment(record))
+        check_may_finish(wallet, state, spend)
+        if not self.again:
+            check_still_due(wallet, spend)
         summary = summarise(Payment(record), wallet.book.wallet.network)
         return replace(plan, followed=signed, notices=(FinishPlanned(summary, spend.fee_sats, spend.client),))
-
-    def _check_may_finish(self, state: PaymentState) -> None:
-        if self.spend.has_swap or is_channel_wallet(self.wallet.known.wallet.charter):
-            raise Refused(
-                "this may fund a swap or a channel whose other side no longer waits for it, so only the client that "
-                "asked for it sends it; `assent cancel` frees its coins",
-                code="not-finishable",
-            )
-        if holders := [payment for point in self.spend.inputs for payment in state.reserved.get(point, ())]:
-            raise ChainError(
-                f"payment {holders[0].short_id} spends one of the same coins, so only one of the two can be mined",
-                code="coin-unavailable",
-            )
-
-    def _check_no_equal(self, adopted: Payment) -> None:
-        ledger = self.wallet.ledger
-        for payment_id in ledger.index.equal(adopted.fingerprint):
-            state = ledger.state_of(payment_id)
-            payment = state.payments[payment_id]
-            if state.is_in_doubt(payment) and not state.exposed(payment):
-                continue  # it goes on only if its owner says that this transaction does not pay it
-            is_recent = (
-                payment.record.at_ms >= min(self.spend.seen_ms, self.spend.expires_ms) - _EQUAL_WITHIN_MS
-            )
-            if state.status(payment) in HOLDING or (is_recent and state.has_paid(payment)):
-                raise Refused(
-                    f"payment {payment.short_id} has the same payees and amounts; if both are for one bill, run "
-                    f"`assent cancel {adopted.short_id}`, and otherwise add --again",
-                    code="perhaps-paid",
-                )
-            if not is_recent:
-                return
 
     def _cancel(self, plan: Plan, state: PaymentState, signed: Attempt, fee: Fee) -> Plan:
         wallet = self.wallet
@@ -124,7 +91,7 @@ class AdoptionPlanner:
                     f"to undo both, pay to this wallet with `--coins {min(signed.inputs)}`",
                     code="dependent-payment",
                 )
-        free = sorted(signed.inputs - state.reserved.keys())
+        free = sorted(filter(wallet.book.coin, signed.inputs - state.reserved.keys()))
         if not free:
             raise ChainError(
                 "payments of this client spend all its coins, and rule it out once one of them is mined",
@@ -150,6 +117,7 @@ def instruct_finish(command: PaymentCommand, name: str, *, again: bool) -> Plan:
     """Store the transaction `name` as a payment. A repeat follows that payment."""
     wallet = command.wallet
     if (spend := named_elsewhere(wallet, name)) is not None:
+        check_not_frozen(command.unlocked(), wallet, spend)
         return command.instruct(AdoptionPlanner(wallet, spend, again=again))
     payment_id = command.payment_id = find_named(wallet.ledger, name)
     command.check_not_stopped()

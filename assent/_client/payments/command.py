@@ -221,7 +221,7 @@ class PaymentCommand:
                 plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
         # Asking the coordinator needs the client's key, so it comes after the confirmation.
         self._ask_for_missed(plan)
-        if plan.attempt is not None and self._look_at_others():
+        if plan.attempt is not None and not plan.is_urgent and self._look_at_others():
             plan = replace(plan, revision=-1)
         if plan.attempt is not None and find_frozen_coins(
             self.unlock(), self.wallet, self.wallet.ledger.state()

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from itertools import islice
 
+from assent._client.payment_state.importing import imported_id
+from assent._client.payments.other_clients import glance_at_own_node
+from assent._client.payments.paging import payment_with_id
 from assent._client.payments.repeats import find_named
 from assent._client.payments.results import PaymentInfo, payment_info
 from assent._client.payments.signed_elsewhere import info_elsewhere, named_elsewhere, signed_elsewhere
 from assent._client.state import SyncedWallet
+from cluster.errors import UsageError
 
-__all__ = ["find_payment", "list_payments"]
+__all__ = ["find_payment", "list_elsewhere", "list_payments", "listed_with_id"]
 
 
 def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
@@ -19,6 +23,23 @@ def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
     payment_id = find_named(wallet.ledger, name)
     state = wallet.ledger.state_of(payment_id)
     return payment_info(wallet, state, state.payments[payment_id])
+
+
+def list_elsewhere(wallet: SyncedWallet) -> tuple[PaymentInfo, ...]:
+    """Return the unconfirmed transactions that were signed elsewhere, newest first."""
+    glance_at_own_node(wallet)
+    return tuple(info_elsewhere(wallet, spend) for spend in reversed(signed_elsewhere(wallet)))
+
+
+def listed_with_id(wallet: SyncedWallet, payment_id: bytes) -> PaymentInfo:
+    """Act as `payment_with_id`, but also find a transaction that was signed elsewhere."""
+    try:
+        return payment_with_id(wallet, payment_id)
+    except UsageError:
+        for spend in signed_elsewhere(wallet):
+            if imported_id(spend.txid) == payment_id:
+                return info_elsewhere(wallet, spend)
+        raise
 
 
 def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:

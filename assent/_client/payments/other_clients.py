@@ -6,14 +6,17 @@ both rules. Requests of this client's key that its log lacks count like another 
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from msgspec import Struct
 
 from assent._client.activity import WalletActivity, fetch_activity, scanned_wallet, verified
-from assent._client.payment_state.duplicates import equal_elsewhere
+from assent._client.payment_state.duplicates import equal_elsewhere, pays_all
 from assent._client.payment_state.listed_spends import ListedSpend, unsettled
+from assent._client.payment_state.model import fingerprint
 from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
@@ -21,7 +24,7 @@ from chain.source import ChainTx
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.io.walletdb.states import OnChain
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from taproot import OutPoint
 
 if TYPE_CHECKING:
@@ -34,7 +37,9 @@ __all__ = [
     "OtherPayment",
     "check_not_repeated",
     "equal_notices",
+    "glance_at_own_node",
     "look_at_other_clients",
+    "look_before_rescue",
     "pending_elsewhere",
     "spends_elsewhere",
     "taken_coins",
@@ -45,6 +50,11 @@ SIGNED_ELSEWHERE = "signed-at-other-client"
 
 _AVOIDED_MS = 14 * 86_400_000
 """How long after its request has expired a signed transaction's coins are avoided. Mempools keep it that long."""
+
+_GLANCE_EVERY_S = 1.0
+
+_HUNG_PAUSE_S = 30.0
+"""How long a node that did not reply in time is not asked again. The asking thread also has claims and refunds."""
 
 
 class OtherPayment(Struct, frozen=True):
@@ -79,7 +89,7 @@ class CoordinatorsSilent(Event, frozen=True):
 
 
 class EqualElsewhere(Event, frozen=True):
-    """A payment with a key equals one that this client has not started. `client` is empty if it is unknown."""
+    """A transaction that this client has not started pays the same as a new payment. `client` is empty if unknown."""
 
     level: ClassVar[Level] = Level.WARNING
     client: str
@@ -89,8 +99,8 @@ class EqualElsewhere(Event, frozen=True):
         """Return a warning that the bill may be paid twice."""
         who = f"client {self.client}" if self.client else "another client"
         return (
-            f"{who} has a payment with the same payees and amounts, {self.txid}; a key means a bill of its own, "
-            "so both can be mined; if they are for one bill, stop this one with `assent cancel`"
+            f"{who} has a payment with the same payees and amounts, {self.txid}; "
+            "both can be mined; if they are for one bill, stop this one with `assent cancel`"
         )
 
 
@@ -102,31 +112,76 @@ def look_at_other_clients(client: ClientSession | None, wallet: SyncedWallet) ->
     party, store = wallet.ledger.party, wallet.ledger.index.listed
     if party is None or not party.need_roster().has_had_several_clients:
         return False
-    had_any, stored = bool(wallet.others), {spend.txid for spend in store.load() if spend.raw}
-    wallet.others = _fetch(
-        client, wallet, lambda txid: txid in stored or wallet.book.state(txid) is OnChain.CONFIRMED
-    )
-    store.store([spend for spend in _fetched(wallet) if spend.raw], wallet.ledger.now_ms())
-    return had_any or bool(stored or wallet.others)
+    had_any = bool(wallet.others or store.load())
+    wallet.others = _fetch(client, wallet, _known_txids(wallet))
+    _store_signed(wallet, wallet.others)
+    return had_any or bool(wallet.others)
+
+
+def look_before_rescue(client: ClientSession, wallet: SyncedWallet) -> bool:
+    """Fetch the other clients' payments from the first coordinator that answers. Return True if there are any.
+
+    A rescue needs one coordinator anyway, and waits for no other and for no node.
+    """
+    if client.party.need_roster().has_had_several_clients:
+        is_known = partial(_has_txid, _known_txids(wallet))
+        wallet.others = fetch_activity(
+            client, scanned_wallet(wallet), is_mined=is_known, is_urgent=True
+        ).requests
+    return bool(wallet.others)
+
+
+def glance_at_own_node(wallet: SyncedWallet) -> None:
+    """Store what the own node has seen signed for other clients. This is brief and rare enough for any reply."""
+    party = wallet.ledger.party
+    if party is None or party.roster is None or not party.roster.has_had_several_clients:
+        return
+    if party.config.role != "client" or time.monotonic() < wallet.glance_due_s:
+        return
+    from assent._client.node_activity import ask_own_node  # imported late: most wallets have one client
+
+    is_known, listed = _known_txids(wallet), set[bytes]()
+
+    def is_wanted(_: bytes, txid: bytes) -> bool:
+        listed.add(txid)
+        return bool(txid) and txid not in wallet.glanced and not is_known(txid)
+
+    node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False, is_brief=True)
+    if requests := verified(node.entries, scanned_wallet(wallet), party.roster, node.seen_ms):
+        _store_signed(wallet, requests)
+    if node.is_complete:
+        wallet.glanced = listed
+    wallet.glance_due_s = time.monotonic() + (_HUNG_PAUSE_S if node.has_timed_out else _GLANCE_EVERY_S)
+
+
+def _known_txids(wallet: SyncedWallet) -> Callable[[bytes], bool]:
+    stored = {spend.txid for spend in wallet.ledger.index.listed.load() if spend.raw}
+    return lambda txid: txid in stored or wallet.book.state(txid) is OnChain.CONFIRMED
+
+
+def _has_txid(is_known: Callable[[bytes], bool], raw: bytes) -> bool:
+    try:
+        return is_known(ChainTx.read(raw).txid)
+    except ValueError:
+        return False
+
+
+def _store_signed(wallet: SyncedWallet, requests: Iterable[ListedRequest]) -> None:
+    signed = [spend for spend in _spends(wallet, requests) if spend.raw]
+    wallet.ledger.index.listed.store(signed, wallet.ledger.now_ms())
 
 
 def _fetch(
     client: ClientSession | None, wallet: SyncedWallet, is_known: Callable[[bytes], bool]
 ) -> tuple[ListedRequest, ...]:
     """Return the listed requests, except the signed ones whose txid `is_known`. None is verified twice."""
-    from assent._client.node_activity import ask_own_node  # imported late: most wallets have one client
-
-    def is_raw_known(raw: bytes) -> bool:
-        try:
-            return is_known(ChainTx.read(raw).txid)
-        except ValueError:
-            return False
+    from assent._client.node_activity import NodeActivity, ask_own_node  # most wallets never need it
 
     party, scanned = wallet.ledger.party, scanned_wallet(wallet)
     assert party is not None
     listed = WalletActivity((), is_complete=False)
     if client is not None:
-        listed = fetch_activity(client, scanned, is_mined=is_raw_known)
+        listed = fetch_activity(client, scanned, is_mined=partial(_has_txid, is_known))
     requests = {request.subject.request_id: request for request in listed.requests}
 
     def is_wanted(request_id: bytes, txid: bytes) -> bool:
@@ -134,7 +189,11 @@ def _fetch(
             return False
         return not (txid and is_known(txid))
 
-    node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False)
+    node = NodeActivity()
+    if time.monotonic() >= wallet.node_due_s:
+        node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False)
+    if node.has_timed_out:
+        wallet.node_due_s = time.monotonic() + _HUNG_PAUSE_S
     for request in verified(node.entries, scanned, party.need_roster(), node.seen_ms):
         requests[request.subject.request_id] = request
     if listed.is_complete and listed.silent and not node.is_complete:
@@ -142,18 +201,18 @@ def _fetch(
     return tuple(requests.values())
 
 
-def _fetched(wallet: SyncedWallet) -> list[ListedSpend]:
+def _spends(wallet: SyncedWallet, requests: Iterable[ListedRequest]) -> list[ListedSpend]:
     party, now_ms = wallet.ledger.party, wallet.ledger.now_ms()
     if party is None:
         return []
-    return [
-        ListedSpend.of(it, party.need_roster().name_of(it.subject.client), now_ms) for it in wallet.others
-    ]
+    return [ListedSpend.of(it, party.need_roster().name_of(it.subject.client), now_ms) for it in requests]
 
 
 def spends_elsewhere(wallet: SyncedWallet) -> list[ListedSpend]:
     """Return the listed transactions that can still be mined, except those whose signature this client has recorded."""
-    spends = {spend.txid: spend for spend in (*_fetched(wallet), *wallet.ledger.index.listed.load())}
+    spends = {
+        spend.txid: spend for spend in (*_spends(wallet, wallet.others), *wallet.ledger.index.listed.load())
+    }
     recorded = "SELECT 1 FROM payment_attempt WHERE txid = ? AND raw <> x''"
     live = unsettled(wallet.book, spends.values(), wallet.ledger.now_ms())
     return [spend for spend in live if not wallet.book.rows(recorded, spend.txid)]
@@ -182,12 +241,18 @@ def check_not_repeated(wallet: SyncedWallet, order: Order) -> None:
 
 
 def equal_notices(
-    wallet: SyncedWallet, spends: Iterable[ListedSpend], fingerprint: bytes, coins: Collection[OutPoint] = ()
+    wallet: SyncedWallet,
+    spends: Iterable[ListedSpend],
+    bill: Order | PaymentRecord,
+    coins: Collection[OutPoint] = (),
 ) -> tuple[Event, ...]:
-    """Return a warning if a keyed payment from `coins` equals one of `spends`, or one from elsewhere mined lately."""
-    if (equal := _equal(spends, fingerprint, coins)) is not None:
-        return (EqualElsewhere(equal.client, shown_txid(equal.txid)),)
-    other = equal_elsewhere(wallet.ledger, fingerprint, coins)
+    """Return a warning if one of `spends`, or a spend from elsewhere mined lately, pays `bill` from other coins."""
+    same = fingerprint(bill.kind, bill.outputs, bill.reference)
+    outputs = bill.outputs if bill.kind is PaymentKind.PAY else ()
+    for spend in spends:
+        if (same in spend.fingerprints or pays_all(spend.payees, outputs)) and spend.inputs.isdisjoint(coins):
+            return (EqualElsewhere(spend.client, shown_txid(spend.txid)),)
+    other = equal_elsewhere(wallet.ledger, same, outputs, coins)
     return () if other is None else (EqualElsewhere(other.client, shown_txid(other.txid)),)
 
 

@@ -73,9 +73,7 @@ def _check_transactions(command: PaymentCommand, half: Order, names: list[str]) 
             if _shared_wallets(command):
                 look_at_other_clients(command.unlocked(), wallet)
             check_not_repeated(wallet, half)
-            for notice in (
-                equal_notices(wallet, spends_elsewhere(wallet), half.fingerprint) if half.key else ()
-            ):
+            for notice in equal_notices(wallet, spends_elsewhere(wallet), half) if half.key else ():
                 command.wallet.progress(notice)
 
 

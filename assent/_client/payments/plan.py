@@ -90,6 +90,11 @@ class Plan:
     adopted: AttemptRecord | None = None
 
     @property
+    def is_urgent(self) -> bool:
+        """True for a cancellation, refund or rescue. Its coins are given, so it waits for no list of other payments."""
+        return self.role is Role.CANCEL or self.payment.kind in (PaymentKind.REFUND, PaymentKind.RESCUE)
+
+    @property
     def transaction(self) -> AttemptRecord | None:
         """The attempt that the instruction is about, new or not."""
         return self.attempt or self.followed

@@ -103,7 +103,7 @@ class _Drafter:
         for point in coins:
             self._candidates.pop(point, None)
             self._coins.taken.pop(point, None)  # a retry may have taken it from another client
-        for notice in equal_notices(self._wallet, self._elsewhere, payment.fingerprint, coins):
+        for notice in equal_notices(self._wallet, self._elsewhere, payment.record, coins):
             self._wallet.progress(notice)
 
 

@@ -260,7 +260,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
 
 
 def _equal_txid(ledger: Ledger, payment: Payment) -> str | None:
-    equal = equal_elsewhere(ledger, payment.fingerprint, payment.paying[-1].inputs if payment.paying else ())
+    coins = payment.paying[-1].inputs if payment.paying else ()
+    equal = equal_elsewhere(ledger, payment.fingerprint, payment.record.outputs, coins)
     return None if equal is None else shown_txid(equal.txid)
 
 

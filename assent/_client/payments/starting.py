@@ -86,10 +86,10 @@ class PaymentPlanner:
         return self._continue(state, match, revision, earlier)
 
     def _with_warning(self, plan: Plan) -> Plan:
-        if self.order.key is None:
+        if self.order.key is None and (self.order.again or self.order.kind is not PaymentKind.PAY):
             return plan
         coins = () if plan.attempt is None else Attempt(plan.attempt).inputs
-        notices = equal_notices(self.wallet, spends_elsewhere(self.wallet), self.order.fingerprint, coins)
+        notices = equal_notices(self.wallet, spends_elsewhere(self.wallet), self.order, coins)
         return replace(plan, notices=(*plan.notices, *notices))
 
     def _completed(self, replaced: Payment | None) -> Order:

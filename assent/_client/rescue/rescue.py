@@ -19,6 +19,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.given import GivenPlanner
 from assent._client.payments.order import Order, output_of
+from assent._client.payments.other_clients import look_before_rescue
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
 from assent._client.rescue.coins import Group
@@ -105,6 +106,7 @@ class RescueRun:
     signed: dict[frozenset[OutPoint], SignedRescue] = field(default_factory=dict)
     _errors: dict[Part, ClusterError] = field(default_factory=dict)
     _plans: dict[Part, Plan] = field(default_factory=dict)
+    _has_looked: bool = False
 
     def run(self, command: PaymentCommand) -> None:
         """Record the transactions, or resume them, and have them signed and broadcast.
@@ -129,9 +131,12 @@ class RescueRun:
         """Drive the sweep until the deadline. Return True if a new sweep has taken its place instead."""
         wallet, self._errors, self._plans = command.wallet, {}, {}
         self._instruct(command)
-        # Only now is the client unlocked, and knows which coins other clients are spending.
-        if may_plan and wallet.others and not self._errors and self._plan_again(command, ()):
-            return True
+        # Only now is the client unlocked, and can ask which coins other clients are spending.
+        if may_plan and self._plans and not self._has_looked:
+            self._has_looked = True
+            has_rivals = look_before_rescue(command.unlock(), wallet)
+            if has_rivals and not self._errors and self._plan_again(command, ()):
+                return True
         unsigned = list(self._plans)
         # The owners get all requests before the command waits for any of them.
         for waits in (False, True) if len(unsigned) > 1 else (True,):

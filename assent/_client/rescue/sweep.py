@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec import structs
 
 from assent._client.backups.backups import export_backup
-from assent._client.members.boards import node_beside
+from assent._client.members.boards import RESCUE_WAIT_S, node_beside
 from assent._client.payment_state.loop_outs import awaited_sats
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
@@ -19,6 +19,7 @@ from assent._client.rescue.events import ChainScanned, CoinsDeferred, CoinsLeftO
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
+from cluster.admin.requests import ListWallets
 from cluster.admin.status_replies import NodeWallet
 from cluster.devices.sweep import (
     MATURITY,
@@ -197,7 +198,8 @@ def _addresses_beside(client: DataDir, name: str) -> tuple[str, ...]:
     """Return the rescue addresses in the policy of the node that runs on a client's device, if there is one."""
     with suppress(ClusterError):  # nothing may hold up a rescue
         if (node := node_beside(client)) is not None:
-            return next((tuple(each.rescue) for each in Node(node).wallets() if each.name == name), ())
+            wallets = Node(node)._call(ListWallets(), RESCUE_WAIT_S).wallets
+            return next((tuple(each.rescue) for each in wallets if each.name == name), ())
     return ()
 
 

@@ -142,7 +142,7 @@ def cancel(
 @click.argument("name", metavar="ID")
 @wallet_option
 @click.option(
-    "--again", is_flag=True, help="Broadcast it although an equal payment is open, or was paid since."
+    "--again", is_flag=True, help="Broadcast it although it may have been paid, refused or cancelled since."
 )
 @wait_option
 @yes_option

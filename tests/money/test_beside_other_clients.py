@@ -1,0 +1,180 @@
+"""Other clients' payments are shown everywhere, delay nothing urgent, and are not finished unawares."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from msgspec import msgpack, structs
+from worlds.btcd import MINER
+from worlds.counter import Counter
+from worlds.homely import PASS
+from worlds.http_api import ApiClient, new_token
+from worlds.two_offices import Offices
+
+from assent._client.payments.other_clients import look_at_other_clients, look_before_rescue
+from assent._client.service_config import HttpConfig
+from assent.http.server import serving_http
+from cluster.admin.draft_facts import payment_options
+from cluster.errors import Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.requests.wallet_payloads import (
+    ConfirmDraft,
+    DraftCancel,
+    DraftTransfer,
+    GetOverview,
+    Payee,
+)
+from cluster.signer.node.owner_commands import Freeze, Thaw
+from taproot import Payment
+
+NOW = ("--wait", "0s")
+PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", *NOW)
+LIST = ("payments", "--ask-coordinators", *PASS)
+FINISH = ("finish", *PASS, *NOW)
+
+
+@pytest.fixture
+def offices(tmp_path, monkeypatch, capsys) -> Offices:
+    return Offices(tmp_path, monkeypatch, capsys)
+
+
+@pytest.fixture
+def waits(monkeypatch) -> list[float]:
+    """The own node hangs. This lists how long each question would have waited."""
+    waited = []
+
+    def hang(path, request, timeout_s):
+        waited.append(timeout_s)
+        raise Waiting("no reply", code="timeout")
+
+    monkeypatch.setattr("assent._control.control_call", hang)
+    return waited
+
+
+def batch(offices: Offices):
+    return offices.signed(0, 30_000, also=(Payment(offices.pocket.own(5), 7_000),))
+
+
+def test_a_cancellation_asks_nobody(offices, waits):
+    paid = offices.pocket(*PAY)
+    assert waits.pop()
+    offices.pocket("cancel", paid["txid"], "--fee", "9sat/vB", *NOW)
+    assert not waits
+
+
+def test_a_phones_withdrawal_asks_nobody(offices, waits):
+    counter = Counter(offices.pocket)
+    drafted = counter(DraftTransfer((Payee(MINER, 30_000),), rate_kvb=2_000))
+    payment = counter(ConfirmDraft(drafted.token)).payment
+    counter.restart()
+    waits.clear()
+    assert counter(ConfirmDraft(counter(DraftCancel(payment.id)).token)).payment.status == "withdrawn"
+    assert not waits
+
+
+def test_a_rescue_takes_the_first_list(offices, waits):
+    offices.signed(0, 10_000)
+    offices.silence("relay")
+    with offices.opened() as (client, wallet):
+        started_ms = offices.world.now.monotonic_ms
+        assert look_before_rescue(client, wallet)
+    assert offices.world.now.monotonic_ms - started_ms < 500
+    assert not waits
+
+
+def test_a_rescue_soon_gives_up_on_the_own_node(offices, waits, monkeypatch):
+    for module in ("members.boards", "rescue.sweep"):
+        monkeypatch.setattr(f"assent._client.{module}.node_beside", lambda _: offices.home.datadir)
+    monkeypatch.setattr("assent._client.members.known.is_served", lambda _: True)
+    offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
+    assert (len(offices.spent()), waits) == (2, [1, 1])
+
+
+def test_an_invented_coin_does_not_keep_it_from_being_cancelled(offices):
+    name = offices.signed(0, 30_000).txid[::-1].hex()
+    with offices.opened() as (client, wallet):
+        look_at_other_clients(client, wallet)
+        [spend] = wallet.ledger.index.listed.load()
+        wider = structs.replace(spend, outpoints=(*spend.outpoints, (b"x" * 32, 0)))
+        with wallet.book.writing() as db:
+            db.execute("UPDATE listed_spend SET body = ?", (msgpack.encode(wider),))
+    offices.pocket("cancel", name, "--fee", "9sat/vB", *NOW)
+    assert offices.spent() == {offices.coins[0].outpoint}
+
+
+def test_a_hung_node_does_not_stall_each_round(offices, waits):
+    with offices.opened() as (client, wallet):
+        for _ in range(3):
+            look_at_other_clients(client, wallet)
+    assert len(waits) == 1
+
+
+@pytest.mark.parametrize("is_mined", [False, True])
+def test_a_bill_in_another_clients_batch_gives_a_warning(offices, monkeypatch, is_mined):
+    monkeypatch.setattr("assent._client.payment_state.duplicates._LATELY_MS", 2**50)  # paper blocks are old
+    tx, pocket = batch(offices), offices.pocket
+    if is_mined:
+        offices.chain.confirm(tx)
+    assert pocket(*PAY, "--key", "20")["payment"]["equal_elsewhere"] == tx.txid[::-1].hex()
+    assert f"same payees and amounts, {tx.txid[::-1].hex()}" in pocket.said
+
+
+def test_the_overview_shows_it_and_offers_no_button_that_fails(offices):
+    tx = offices.signed(0, 30_000)
+    with offices.home.running():
+        [shown] = Counter(offices.pocket)(GetOverview(20)).payments
+    options = payment_options(shown, offices.pocket.wallet, is_own=True)
+    assert (shown.txid, options["can_cancel"], options["can_bump"]) == (tx.txid[::-1].hex(), False, False)
+
+
+def test_the_http_api_warns_at_once_and_lists_it(offices):
+    txid = offices.signed(0, 30_000).txid[::-1].hex()
+    offices.pocket("balance")
+    datadir, keys = DataDir(Path("client"), "regtest"), offices.world.keys["client"]
+    token = new_token(datadir, keys)
+    with offices.home.running(), serving_http(lambda _: None, datadir, keys, HttpConfig(port=0)) as port:
+        api = ApiClient(port, token, offices.pocket.wallet.charter.name)
+        reply = api.post("payments", {"key": "20", "outputs": [{"address": MINER, "sats": 30_000}]})
+        assert (reply.status, reply["payment"]["equal_elsewhere"]) == (201, txid)
+        [listed] = api.get("payments")["signed_elsewhere"]
+        assert api.get(f"payments/{listed['id']}")["payment"]["txid"] == txid
+
+
+def test_finish_passes_no_freeze(offices):
+    name, pocket = offices.signed(0, 30_000).txid[::-1].hex(), offices.pocket
+    pocket(*LIST)
+    offices.world.answer("node1", Freeze(pocket.wallet.wallet_id))
+    assert "frozen at node1" in pocket(*FINISH, name, "--again", fails=4)["error"]["text"]
+    offices.world.answer("node1", Thaw(pocket.wallet.wallet_id))
+    pocket("label", str(offices.coins[0].outpoint), "--freeze")
+    assert "--thaw" in pocket(*FINISH, name, fails=9)["error"]["text"]
+    assert not offices.chain.pool
+
+
+def test_finish_does_not_repeat_a_bill_of_a_batch(offices):
+    name = batch(offices).txid[::-1].hex()
+    offices.pocket(*PAY, "--key", "19")
+    assert offices.pocket(*FINISH, name, fails=4)["error"]["code"] == "perhaps-paid"
+
+
+def test_finish_does_not_pass_the_refusal_of_an_equal_payment(offices):
+    name, pocket = offices.signed(0, 30_000).txid[::-1].hex(), offices.pocket
+    pocket(*LIST)
+    payment_id = offices.queue("19")
+    with offices.opened() as (_, wallet), wallet.ledger.locked():
+        wallet.ledger.append([StopRecord(wallet.ledger.now_ms(), payment_id, b"", StopReason.REFUSED, "")])
+    assert "was refused" in pocket(*FINISH, name, fails=4)["error"]["text"]
+
+
+@pytest.mark.parametrize("code", ["perhaps-paid", "not-finishable"])
+def test_finish_notices_that_its_client_has_paid_again_or_cancelled(offices, code):
+    name, pocket = offices.signed(0, 30_000).txid[::-1].hex(), offices.pocket
+    pocket(*LIST)
+    if code == "perhaps-paid":
+        offices.signed(1, 30_000)
+    else:
+        offices.signed(0, 0, also=(Payment(pocket.own(5), 50_000),))
+    assert pocket(*FINISH, name, fails=4)["error"]["code"] == code
+    assert pocket(*FINISH, name, "--again")["outcome"] == "paid"
