@@ -379,7 +379,7 @@ class Wallet(WalletAccess):
         expires_s: int | None = None,
         intent: str | None = None,
     ) -> PaymentInfo:
-        """Store a payment for the running wallet service, once for this `key`, and return without using the network.
+        """Store a payment for the running wallet service, once for this `key`, and return before it is drafted.
 
         With `batch`, it waits to share a transaction with others. A known key returns its payment, even a stopped
         one. Raises StateError (`not-running`) and stores nothing if no service runs. A payment with an `intent` is

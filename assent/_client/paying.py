@@ -14,7 +14,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_repeated, synced_earlier
 from assent._client.payments.order import Intending, Order
-from assent._client.payments.other_half import check_invoice_half
+from assent._client.payments.other_half import check_before_queueing, check_invoice_half
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo, PaymentResult
@@ -66,7 +66,7 @@ def pay_order(command: PaymentCommand, order: Order, *, until_confirmed: bool = 
 
 
 def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> PaymentInfo:
-    """Store an order for the running wallet service, or return the payment that has its key. This uses no network."""
+    """Store an order for the running wallet service, or return the payment that has its key."""
     wallet, command.bill = command.wallet, order
     if not has_service(wallet):
         raise StateError(
@@ -74,6 +74,7 @@ def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> Paym
             "`assent service run`",
             code="not-running",
         )
+    check_before_queueing(command, order)
     authority = Authority.of(command.unlock(), wallet.ledger.wallet_id)
     [result] = accept(wallet, authority, [Submission(order, batch=batch)])
     if isinstance(result, ClusterError):

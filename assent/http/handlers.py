@@ -41,6 +41,7 @@ from assent.http.commits import Commits
 from assent.http.exporting import Exporter
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
+from assent.http.links import check_link, has_link
 from assent.http.loop_outs import loop_out_with_id, start_for_token
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
@@ -126,6 +127,7 @@ class Handlers:
         self._chain = WalletThread(progress, datadir, "chain", _MOST_SLOW)
         self._host = WalletThread(progress, datadir, "invoices", _MOST_QUEUED)
         self._loops, self._loop_config = WalletThread(progress, datadir, "loop-outs", _MOST_SLOW), loop_out
+        self._links = WalletThread(progress, datadir, "links", _MOST_QUEUED)
         self._exporter = Exporter(progress, datadir, _MOST_SLOW)
         self._intake = Intake(self._writes, self._client.authority)
 
@@ -145,7 +147,7 @@ class Handlers:
         """Close the wallets and end the threads."""
         self._commits.close()
         with_wallets = [self._writes, self._reads, self._coins, self._chain, self._host, self._loops]
-        with_wallets += self._exporter.threads
+        with_wallets += self._links, *self._exporter.threads
         for wallets in with_wallets:
             wallets.close()
         others = (self._checking, self._monitoring, self._channels.thread)
@@ -204,6 +206,9 @@ class Handlers:
         ):
             accepted = await self._sources.submit(call.wallet, call.token, given, call.check_token)
         else:
+            if has_link(given):
+                check = partial(check_link, self._client, call.token, given)
+                await self._links.run(call.wallet, call.token, check)
             accepted = await self._intake.submit(call.wallet, call.token, given)
         return Reply(_with_outcome(accepted.payment, call.token), 201 if accepted.is_new else 200)
 

@@ -17,6 +17,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.other_half import check_invoice_half
 from assent._client.payments.plan import Plan, StalePlan, commit
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner
@@ -135,6 +136,8 @@ class DeviceInstructions:
             with _naming(wallet, device, plan.payment.id):
                 if plan.attempt is not None and device != HERE:
                     self._allowance.check(wallet, device)
+                if plan.is_new and draft.order is not None and draft.order.swapped is None:
+                    check_invoice_half(PaymentCommand(wallet, lambda: client), draft.order)
                 has_rows = isinstance(draft.wish, DraftRows) or len(plan.payment.outputs) > 1
                 screen_plan(client, wallet, plan, has_rows=has_rows)
                 authority = Authority.of(client, wallet.ledger.wallet_id)

@@ -18,6 +18,7 @@ from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.stored_capacity import read_totals
 from assent._client.held_programs import Hold, HoldReason
 from assent._client.service_config import HttpConfig
+from assent._client.signing.forecasts import Forecast
 from assent._client.tokens.tokens import revoke_token
 from assent.events import ignore
 from assent.http import source_intake
@@ -251,6 +252,15 @@ def test_an_invoice_waits_for_its_payees_others_but_only_for_a_time(api, monkeyp
     api.gate.set()
     assert (slow.result().status, fetched.result().status) == (201, 201)
     assert api.settle() == ["confirmed"] * 4
+
+
+def test_a_link_that_the_members_know_as_paid_is_not_queued(api, monkeypatch):
+    said = (Forecast("node0", "ask", ("policy-invoice-twice",), False),)
+    monkeypatch.setattr("assent._client.payments.remembered.forecast", lambda *_: (said, ""))
+    monkeypatch.setattr("cluster.protocol.roster.roster.Roster.has_had_several_clients", True)
+    link = f"bitcoin:{FRIEND}?amount=0.00002&lightning={api.purse.cluster.peer_invoice(2_000_000)[0]}"
+    reply = api.client.post("payments", {"key": "link", "outputs": [{"address": link, "sats": 2_000}]})
+    assert reply.error == (409, "perhaps-paid")
 
 
 def test_the_members_and_no_stored_report_decide_about_a_freeze(api):

@@ -100,8 +100,10 @@ def test_a_restored_directory_does_not_pay_a_forgotten_payment_again(purse, tmp_
     shutil.copytree(tmp_path / "old", "client")
     with connected(purse) as app:
         assert app.call("lookup_invoice", invoice=text)["error"]["code"] == "NOT_FOUND"
-        message = reply(purse, app, pay(purse, app, text))["error"]["message"]
-        assert "policy-invoice-twice" in message and "perhaps paid" in message
+        error = reply(purse, app, pay(purse, app, text))["error"]
+        assert "policy-invoice-twice" in error["message"] and "perhaps paid" in error["message"]
+        assert error["code"] == "OTHER"
+        assert app.call("lookup_invoice", invoice=text)["result"]["state"] == "pending"
 
 
 def test_a_client_with_a_new_seed_serves_no_old_link(purse):

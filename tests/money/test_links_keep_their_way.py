@@ -6,6 +6,7 @@ import json
 import shutil
 from functools import partialmethod
 from hashlib import sha256
+from itertools import cycle
 
 import pytest
 from handset.sources import Handset
@@ -24,8 +25,14 @@ from worlds.policed import PolicedWorld
 from worlds.provider import Provider
 
 import assent
+from assent._client.payments.following import wallet_beside
 from assent.cli.commands import run
+from assent.phone.instructions import DeviceInstructions
+from assent.phone.reports import HERE
+from cluster.errors import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.protocol.messages.kinds import Decision, DryRunReply
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, Freeze
 from lightning.values import Refusal
@@ -235,7 +242,7 @@ def test_an_invoice_that_the_members_know_as_paid_has_no_outcome(purse, monkeypa
         assert "repeat" not in refused["error"]["text"]
     assert events(purse)[-1].payment.perhaps_paid
     purse.lose_database()
-    monkeypatch.setattr("assent._client.payments.other_half.forecast", lambda *_: ((), "silent"))
+    monkeypatch.setattr("assent._client.payments.remembered.forecast", lambda *_: ((), "silent"))
     assert refusal(pay(purse, link, *FEE)) == PERHAPS
     assert pay(purse, invoice_in(link), "--via", "swap")["outcome"] is None
     assert sent(purse) == (0, SMALL)
@@ -337,6 +344,85 @@ def test_a_second_client_does_not_pay_a_link_that_went_on_chain(office):
     assert (pay(laptop, link)["outcome"], sent(first)) == ("already_paid", (0, 0))
     assert pay(laptop, link_for(first, SMALL, address=FRIEND))["via"] == "channel"
     assert pay(laptop, link, "--key", "own", "--dry-run")["via"] == "channel" and txid in laptop.said
+
+
+def test_a_second_client_leaves_a_link_alone_that_waits_or_was_refused(office, monkeypatch):
+    first, second = office
+    link = link_for(first, ASKED)
+    request_id = request_of(pay(first, link))
+    laptop = second()
+    assert refusal(pay(laptop, link, *FEE)) == PERHAPS
+    first.cluster.answer("node0", Answer(request_id, False))
+    first.cluster.run(ms=10_000)
+    lose_routes(monkeypatch)
+    monkeypatch.setattr("policy.profile.profile.Profile.has_tripwires", True)
+    for words in ((link,), (link, "--key", "k"), (link, "--again"), (link_for(first, ASKED),)):
+        assert pay(laptop, *words)["error"]["code"] == "refused-before"
+    with Provider(lambda: first.node.follow().height) as provider:
+        monkeypatch.setattr("cluster.io.walletdb.swaps.Swaps.last_provider", lambda _: provider.url)
+        assert pay(laptop, invoice_in(link))["error"]["code"] == "refused-before"
+    assert sent(first) == (0, 0)
+    assert (pay(laptop, link, *FEE)["outcome"], sent(first)) == ("paid", (1, 0))
+
+
+def test_a_second_client_keeps_a_link_that_was_refused_on_chain_from_the_channel(office):
+    first, second = office
+    adopt(first.cluster, first.cluster.savings, POLICY.replace("then: approve", "then: ask"))
+    link = link_for(first, SMALL)
+    request_id = request_of(pay(first, link, *FEE))
+    for name in first.cluster.node_names:
+        first.cluster.answer(name, Answer(request_id, False))
+    first.cluster.run(ms=2_000)
+    assert (pay(second(), link, "--key", "k").get("via"), sent(first)) == (None, (0, 0))
+
+
+def test_no_way_is_chosen_while_no_member_answers(purse, monkeypatch):
+    link = link_for(purse, SMALL)
+    monkeypatch.setattr("cluster.signer.node.dry_runs.DryRunHandler._recall", busy)
+    assert (refusal(pay(purse, link)), sent(purse)) == (("bill-unchecked", None), (0, 0))
+    assert pay(purse, link, *FEE)["outcome"] == "paid"
+
+
+def busy(_handler, _wallet, _body, client, *_):
+    return DryRunReply(client, Decision.WAIT, (), again=False)
+
+
+def test_members_that_judge_the_question_as_a_dry_run_count_as_answering(purse, monkeypatch):
+    monkeypatch.setattr("cluster.signer.node.dry_runs.asked_script", lambda _: None)
+    assert pay(purse, link_for(purse, SMALL))["via"] == "channel"
+
+
+@pytest.mark.parametrize("restored", [1, 3])
+def test_restored_members_leave_a_way_to_pay_a_link(purse, restored, monkeypatch):
+    link = link_for(purse, SMALL)
+    forgets = cycle([True] * restored + [False] * (len(purse.cluster.node_names) - restored))
+    monkeypatch.setattr("policy.budget.book.Book.forgot", lambda *_: next(forgets))
+    if restored > 1:
+        for options in ((), ("--via", "channel"), FEE):
+            assert refusal(pay(purse, link, *options)) == PERHAPS
+        link = link.partition("&")[0]
+    assert (pay(purse, link, *FEE)["outcome"], sent(purse)) == ("paid", (1, 0))
+
+
+def test_no_front_end_pays_the_address_of_a_link_that_went_through_the_channel(office, monkeypatch):
+    first, second = office
+    link = link_for(first, SMALL)
+    pay(first, link)
+    laptop = second()
+    laptop("balance")
+    monkeypatch.setattr("assent._client.paying.has_service", lambda _: True)
+    with pytest.raises(Refused, match="perhaps paid"):
+        assent.Wallet.open("client", name="vault", passphrase=SECRET).queue([(link, SMALL)], key="k")
+    with laptop.opened() as (client, own), wallet_beside(own, "vault") as wallet:
+        wallet.sync()
+        for device in ("phone", HERE):
+            drafts = DeviceInstructions()
+            drafted = drafts.draft_payment(
+                wallet, device, DraftTransfer((Payee(link, SMALL),), rate_kvb=2_000)
+            )
+            with pytest.raises(Refused, match="perhaps paid"):
+                drafts.confirm(wallet, device, drafted.token, client)
+    assert not laptop("payments")["payments"]
 
 
 # A link that names another person's invoice or offer.

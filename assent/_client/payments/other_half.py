@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from assent._client.payments.all_wallets import all_wallets
-from assent._client.payments.bills import payments_of_invoice
+from assent._client.payments.bills import Earlier, Match, earlier_payment
 from assent._client.payments.command import PaymentCommand
-from assent._client.payments.errors import perhaps_paid
 from assent._client.payments.following import synced_earlier, wallet_beside
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.other_clients import (
@@ -14,22 +15,11 @@ from assent._client.payments.other_clients import (
     look_at_other_clients,
     spends_elsewhere,
 )
-from assent._client.records import wallet_of
-from assent._client.session import ClientSession
-from assent._client.signing.forecasts import forecast
-from assent._client.state import KnownWallet
-from cluster.errors import ClusterError
-from cluster.protocol.messages.kinds import NO_ID, Request
+from assent._client.payments.remembered import check_with_members
+from cluster.errors import ChainError, ClusterError, UsageError
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
-from cluster.protocol.requests.subject import read_once
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from cluster.protocol.wallets.wallet import Wallet
-from policy.judging.channel_tags import INVOICE_TWICE
-from taproot import Invoice
 
-__all__ = ["check_address_half", "check_invoice_half", "check_with_members"]
+__all__ = ["check_address_half", "check_before_queueing", "check_invoice_half"]
 
 
 def check_address_half(command: PaymentCommand, order: Order) -> None:
@@ -47,12 +37,31 @@ def check_address_half(command: PaymentCommand, order: Order) -> None:
 
 def check_invoice_half(command: PaymentCommand, order: Order) -> None:
     """Before the address of one link is paid, raise if its invoice may be paid. Do not hold the client's lock."""
-    if len(order.links) != 1 or synced_earlier(command.wallet, order) is not None:
+    if len(order.links) != 1 or _decides(synced_earlier(command.wallet, order)):
         return
     invoice = order.links[0].invoice
     half = Order(PaymentKind.INVOICE, reference=invoice.payment_hash, key=order.key)
     _check_transactions(command, half, _shared_wallets(command))
     check_with_members(command, invoice)
+
+
+def check_before_queueing(command: PaymentCommand, order: Order) -> None:
+    """Check the other half of a link that a program pays. A sole client that was never restored asks nobody."""
+    if len(order.links) != 1 or not _shared_wallets(command):
+        return
+    with suppress(UsageError), all_wallets(command.wallet.ledger) as wallets:  # `accept` reports a bad order
+        if _decides(earlier_payment(wallets, order)):
+            return
+    if order.invoice is None:
+        check_with_members(command, order.links[0].invoice)
+    else:
+        with suppress(ChainError):  # with a key this only warns, and channels need no chain backend here
+            check_address_half(command, order)
+
+
+def _decides(earlier: Earlier | None) -> bool:
+    """Return True if an order follows this payment or is refused for it. A stopped one may get a retry instead."""
+    return earlier is not None and (earlier.stands or earlier.match in (Match.KEY, Match.ONLY_KEY))
 
 
 def _shared_wallets(command: PaymentCommand) -> list[str]:
@@ -75,23 +84,3 @@ def _check_transactions(command: PaymentCommand, half: Order, names: list[str]) 
             check_not_repeated(wallet, half)
             for notice in equal_notices(wallet, spends_elsewhere(wallet), half) if half.key else ():
                 command.wallet.progress(notice)
-
-
-def check_with_members(command: PaymentCommand, invoice: Invoice) -> None:
-    """Raise Refused if a channel member says in a dry run that an invoice may be paid. Silence is no objection."""
-    with all_wallets(command.wallet.ledger) as wallets:
-        if any(own.payment.lockups for own in payments_of_invoice(wallets, invoice)):
-            return  # a node remembers a signed lockup even after its cancellation or refund
-    book = command.wallet.ledger.client_wallets()
-    for name in [name for name, entry in book.wallets.items() if is_channel_wallet(entry.charter)]:
-        if members := _objecting(command.unlocked(), KnownWallet.of(wallet_of(book, name)).wallet, invoice):
-            raise perhaps_paid(f"refused by {', '.join(members)} ({INVOICE_TWICE})")
-
-
-def _objecting(client: ClientSession, wallet: Wallet, invoice: Invoice) -> list[str]:
-    request = Request(write_order(PaymentOrder(invoice.text, 0, 0, 0)), "", NO_ID, None, "")
-    try:
-        subject = read_once(wallet, request, client.keys.identity().public)
-    except BadRequest:  # then no channel can have paid it
-        return []
-    return [answer.node for answer in forecast(client, subject)[0] if INVOICE_TWICE in answer.codes]

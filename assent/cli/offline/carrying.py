@@ -13,6 +13,7 @@ from assent._client.paying import start_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_repeated
 from assent._client.payments.order import Order
+from assent._client.payments.other_half import check_invoice_half
 from assent._client.payments.plan import following
 from assent._client.payments.results import PaymentResult
 from assent._device.airgap.trip_checks import own_request
@@ -42,6 +43,7 @@ def prepared(call: Call, folder: Path) -> OnePassphrase:
 def pay_by_folder(call: Call, command: PaymentCommand, order: Order, folder: Path) -> PaymentResult:
     """Start a payment, or resume the one that the order repeats, and make its round trip through `folder`."""
     command.bill = order
+    check_invoice_half(command, order)
     with at_repeated(command, order) as holder:
         payment = CarriedPayment(holder, start_payment(holder, order))
         if isinstance(requested := payment.request(), PaymentResult):

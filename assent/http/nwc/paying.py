@@ -85,6 +85,8 @@ class Payer:
             shown, change = await self.look(token, invoice.payment_hash)
             if shown is None or shown.state == "failed":
                 raise AppError(*(refusal or _failure(shown.failure_reason if shown else "")))
+            if shown.failure_reason:  # it is perhaps paid, and nothing will tell
+                raise AppError("OTHER", shown.failure_reason)
             refusal = None
             if shown.preimage:
                 fee_due_s = fee_due_s or time.monotonic() + _FEE_S
@@ -127,7 +129,7 @@ def _refusal(error: ClusterError) -> tuple[str, str]:
     if error.code.startswith("invoice-already-"):  # its text describes somebody else's payment
         return "PAYMENT_FAILED", "this invoice is paid or being paid, but not by this connection"
     if error.code == "named-in-paid-link":
-        return "PAYMENT_FAILED", "a link that named this invoice was paid on chain; ask the wallet's owner"
+        return "OTHER", "a link that named this invoice was paid on chain; ask the wallet's owner"
     if failure_of(error).event is not None:
         raise error
     return _CODES.get(error.code, "PAYMENT_FAILED"), str(error)  # LNbits takes OTHER as pending

@@ -68,6 +68,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
         has_failed = not channel.preimage and is_channel_final(channel, payment.stop)
         stop = payment.stop if has_failed else None
         reason = "" if stop is None else stop.detail or stop.reason.value
+        has_failed = has_failed and not is_perhaps_paid(payment)  # an app would pay the bill again
         return Transaction(
             type="outgoing",
             state="settled" if channel.preimage else "failed" if has_failed else "pending",
@@ -81,7 +82,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
             fees_paid=channel.fee_msat if channel.preimage else 0,
             preimage=channel.preimage.hex(),
             settled_at=moved_ms // 1000 if channel.preimage else None,
-            failure_reason=f"{PERHAPS_PAID}; {reason}" if is_perhaps_paid(payment) else reason,
+            failure_reason=f"{PERHAPS_PAID}; {reason}" if stop and not has_failed else reason,
         )
     return None
 

@@ -1,7 +1,8 @@
 """Dry runs, in which a node evaluates a payment against its policy like a real request but stores nothing.
 
 A node whose policy has tripwires (rules that freeze the wallet or alert the owner) answers no dry runs at all.
-Otherwise a client could use dry runs to find the tripwires without triggering them.
+Otherwise a client could use dry runs to find the tripwires without triggering them. A question about a bill
+evaluates no policy, so it is always answered, and uses up none of the client's dry runs.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.bill_questions import FORGOTTEN, asked_script
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.report_codes import output_code, outputs_in, people_in, person_code
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge, Replies
+from cluster.signer.node.bill_answers import bill_codes
 from cluster.signer.node.tickets import Tickets
 from cluster.signer.peers.heads import HeadHandler
 
@@ -54,9 +57,23 @@ class DryRunHandler:
         if wallet is None or not wallet.may_sign or header.expires_at_ms < turn.now.wall_ms:
             return
         profile = self._judge.profiles.profile_for(wallet.wallet_id)
-        if profile is not None and profile.has_tripwires:
+        assert isinstance(inner.body, Request)
+        if (script := asked_script(inner.body)) is not None:
+            reply = self._recall(wallet, inner.body, header.sender, script, turn)
+        elif profile is not None and profile.has_tripwires:
             return
-        turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._evaluate(wallet, inner, turn))
+        else:
+            reply = self._evaluate(wallet, inner, turn)
+        turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, reply)
+
+    def _recall(self, wallet: Wallet, body: Request, client: bytes, script: bytes, turn: Turn) -> DryRunReply:
+        try:
+            subject = describe(wallet, body, client)
+        except BadRequest as bad:
+            return DryRunReply(client, Decision.REFUSE, (bad.code,), again=False)
+        codes = tuple(sorted(set(bill_codes(self._judge, self._tickets, subject, script, turn.now))))
+        is_complete = FORGOTTEN not in codes and self._heads.held(wallet.wallet_id) is None
+        return DryRunReply(client, Decision.ASK if is_complete else Decision.WAIT, codes, again=False)
 
     def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> DryRunReply:
         client = inner.header.sender

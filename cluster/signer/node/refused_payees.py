@@ -102,6 +102,11 @@ class RefusedPayees:
         hits += [(record, payees) for record in self._overflows.values()]
         return tuple(EarlierRefusal(r.party, r.said_at_ms, r.policy_ms, hit) for r, hit in hits if hit)
 
+    def has_recent(self, payee: bytes, sats: int, wall_ms: int) -> bool:
+        """Return True if somebody has refused this amount to this payee, or every payee, in the last 7 days."""
+        records = [r for r, _ in self._covering(frozenset([payee])) if (payee, sats) in r.payments]
+        return any(wall_ms < r.said_at_ms + BINDS_MS for r in (*records, *self._overflows.values()))
+
     def to_show(self, subject: Subject, wall_ms: int) -> Iterator[PayeeRefused]:
         """Yield the recent refusals of other requests that paid a payee of this one."""
         for record, _ in self._covering(frozenset(dict(payments_in(subject.spend)))):

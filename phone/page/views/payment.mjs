@@ -95,9 +95,9 @@ function nextStep(app, one) {
 }
 
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
-function mayStillConfirm({ stage, payment, request, isLive }) {
+function mayStillConfirm({ stage, payment, request, isLive, isByChannel }) {
   if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded", "ln-failed"].includes(stage)) return false;
-  if (RULED_OUT.test(payment.explanation)) return false;
+  if ((isByChannel && stage === "perhaps-paid") || RULED_OUT.test(payment.explanation)) return false;
   const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }

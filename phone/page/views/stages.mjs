@@ -8,7 +8,7 @@ const TONES = {
   out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due", "ln-paid"],
   in: ["incoming", "received"],
   moved: ["moved"],
-  stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted", "ln-failed"],
+  stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted", "ln-failed", "perhaps-paid"],
 };
 
 export const toneOf = (stage) => Object.keys(TONES).find((tone) => TONES[tone].includes(stage));
@@ -27,14 +27,20 @@ export const isByChannel = (payment) => payment?.kind === "invoice" && payment.a
 
 const stageByChannel = (status) => (Object.hasOwn(BY_CHANNEL, status) ? BY_CHANNEL[status] : "ln-sending");
 
+// How the first device explains a stopped payment whose bill another payment may have paid.
+const PERHAPS_PAID = /the invoice was perhaps paid elsewhere|this bill is perhaps paid/;
+const isPerhapsPaid = ({ status, explanation }) => ["failed", "withdrawn"].includes(status) && PERHAPS_PAID.test(explanation);
+
 // `preimage` is set only if it matches the invoice.
-export function stageOfChannelPayment({ status, preimage }) {
+export function stageOfChannelPayment({ status, preimage, explanation }) {
   if (preimage) return "ln-paid";
+  if (isPerhapsPaid({ status, explanation })) return "perhaps-paid";
   return status === "confirmed" ? "ln-unproven" : stageByChannel(status.replace("-", "_"));
 }
 
 export function stageOfPayment(payment) {
   const { status, reason, kind, invoice } = payment;
+  if (isPerhapsPaid(payment)) return "perhaps-paid";
   if (isByChannel(payment)) return stageByChannel(status);
   if (invoice?.stage === "refunded") return SWAPS.refunded;
   // The status of an invoice's payment is that of the swap's coins, and says nothing of the invoice.

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from assent._client.channels.overview import channel_wallet_ids
 from assent._client.channels.payments.events import AddressChosen, SwapOffered
-from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
+from assent._client.channels.payments.fallback import check_may_turn, guarding_fallback, refusal_of
 from assent._client.channels.payments.intake import (
     check_channel_wallet,
     check_not_expired,
@@ -26,6 +26,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Order
+from assent._client.payments.remembered import ask_members
 from assent._client.payments.wording import node_text
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -136,6 +137,8 @@ def _new_payer(
     if reason is not None and is_only_way:
         raise reason
     if reason is not None:
+        invoice = invoice_of(order)
+        check_may_turn(command, invoice, ask_members(command, invoice), str(reason), "--via swap")
         wallet.progress(SwapOffered(str(reason)))
     return able
 
@@ -165,27 +168,40 @@ def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) ->
     is_new = earlier is None or not (earlier.stands or earlier.match is Match.KEY)
     if is_new and not order.fee.rate_kvb and (refused := refusal_of(wallet, by_channel)) is not None:
         return way_taken(refused)
-    if order.again or order.replaces:
-        return None
-    if earlier is not None:
+    if earlier is not None and not (order.again or order.replaces):
         if earlier.payment.channel is not None:
             return Via.CHANNEL if earlier.wallet in names else None
         is_swap = earlier.payment.record.kind is PaymentKind.INVOICE
         return Via.SWAP if is_swap and earlier.stands else None
-    if not names or order.fee.rate_kvb or link.invoice.expires_s <= time.time():
+    if earlier is not None or not names or order.fee.rate_kvb:
         return None
-    with all_wallets(wallet.ledger) as wallets:
-        has_failed = any(any(wallets[name].index.stopped(by_channel.fingerprint)) for name in names)
-    if has_failed:
-        wallet.progress(
-            AddressChosen("an earlier payment of this invoice has failed (--via channel tries again)")
-        )
-        return None
-    _, reason = first_able(command, by_channel, names.values())
-    if reason is None:
+    return _way_of_new_link(command, by_channel, names)
+
+
+def _way_of_new_link(command: PaymentCommand, order: Order, names: dict[str, Wallet]) -> Via | None:
+    [link] = order.links
+    known = ask_members(command, link.invoice, link.script)
+    if known.is_unknown:
+        obstacle = "nothing was started"
+    elif known.is_address_refused:
+        obstacle = "a payment to the link's address was refused"
+    elif not (obstacle := _obstacle(command, order, names)):
         return Via.CHANNEL
-    wallet.progress(AddressChosen(str(reason)))
+    check_may_turn(command, link.invoice, known, obstacle, "--fee or --via")
+    command.wallet.progress(AddressChosen(obstacle))
     return None
+
+
+def _obstacle(command: PaymentCommand, order: Order, names: dict[str, Wallet]) -> str:
+    """Return why a link's invoice does not go through channels, or "" if it does."""
+    if order.again or order.replaces:
+        return "--again and --replaces are for a transaction"
+    if invoice_of(order).expires_s <= time.time():
+        return "the invoice has expired"
+    with all_wallets(command.wallet.ledger) as wallets:
+        if any(any(wallets[name].index.stopped(order.fingerprint)) for name in names):
+            return "an earlier payment of this invoice has failed (--via channel tries again)"
+    return str(first_able(command, order, names.values())[1] or "")
 
 
 def first_able(

@@ -11,11 +11,12 @@ from assent._client.payments.bills import Earlier
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.errors import refused_before
 from assent._client.payments.order import Order
-from assent._client.payments.other_half import check_with_members
+from assent._client.payments.remembered import Remembered, check_with_members
 from assent._client.state import SyncedWallet
-from cluster.errors import ClusterError
+from cluster.errors import ClusterError, NoQuorum, Refused
+from taproot import Invoice
 
-__all__ = ["guarding_fallback", "refusal_of"]
+__all__ = ["check_may_turn", "guarding_fallback", "refusal_of"]
 
 _ALSO_IF_PAID = frozenset(
     {"channel-capacity", "channel-peer-failed", "invoice-expired", "no-route", "routing-fee-too-high"}
@@ -35,6 +36,25 @@ def refusal_of(wallet: SyncedWallet, order: Order) -> Earlier | None:
     """Return `bills.refused_payment`. Only the user may choose another way or wallet than that payment's."""
     with all_wallets(wallet.ledger) as wallets:
         return bills.refused_payment(wallets, order)
+
+
+def check_may_turn(
+    command: PaymentCommand, invoice: Invoice, known: Remembered, obstacle: str, option: str
+) -> None:
+    """Raise Refused unless a bill that cannot go through channels may take the way of `option` unasked."""
+    if not (known.is_invoice_refused or known.is_unknown):
+        return
+    check_with_members(command, invoice, known)
+    if known.is_invoice_refused:
+        text = f"{obstacle}; the nodes remember a refusal of this bill, so no other way is tried"
+        raise Refused(text, code="refused-before")
+    error = NoQuorum(
+        f"{obstacle}; no channel member can say now whether this bill was refused or paid elsewhere; "
+        f"repeat the command once they are online, or choose the way with {option}",
+        code="bill-unchecked",
+    )
+    error.facts = {"outcome": None}
+    raise error
 
 
 @contextmanager

@@ -1,0 +1,33 @@
+"""A dry run of a payment order that asks what a member remembers of a bill, and not how its policy would decide.
+
+Its note is `bill:` and the script of the link's address in hex, if there is one. Release 14 judges it as any other.
+The answer's decision is `ASK` if the member's records are complete, and otherwise `WAIT`.
+"""
+
+from __future__ import annotations
+
+import re
+
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.requests.payment_orders import PaymentOrder, is_order, write_order
+
+INVOICE_REFUSED = "bill-invoice-refused"
+ADDRESS_REFUSED = "bill-address-refused"
+OPEN_OWN = "bill-open-own"
+OPEN_OTHER = "bill-open-other"
+"""These two say that a payment through channels waits for approval: of the client that asks, or of another."""
+FORGOTTEN = "bill-forgotten"
+"""The invoice is older than the member's restore from a backup."""
+
+_NOTE = re.compile(r"bill:((?:[0-9a-f]{2})*)")
+
+
+def bill_question(invoice: str, script: bytes) -> Request:
+    """Return the body of the dry run. `script` is empty for an invoice without a link."""
+    return Request(write_order(PaymentOrder(invoice, 0, 0, 0)), f"bill:{script.hex()}", NO_ID, None, "")
+
+
+def asked_script(body: Request) -> bytes | None:
+    """Return the script in a question about a bill, or None for any other dry run."""
+    match = _NOTE.fullmatch(body.note) if is_order(body.psbt) else None
+    return None if match is None else bytes.fromhex(match[1])
