@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._device.device_members import beside
 from assent._device.members.devices import node_named
 from assent._device.members.voters import Voter
 from cluster.admin.member_checks import removal, spare_keys
@@ -17,6 +16,7 @@ from cluster.errors import UsageError
 from cluster.process.device_connection import now
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.channel_changes import change_obstacle
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.node_edits import node_edits
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits, Member, NodeEdits, Resharing

@@ -9,7 +9,6 @@ from itertools import product
 
 from msgspec import Struct
 
-from assent._device.device_members import beside
 from assent._device.losses import recognise, wallet_views
 from assent._device.members.voters import NodeVoter, Voter
 from assent.node import Node
@@ -23,6 +22,7 @@ from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint, lines
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.holders import epoch_after
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode

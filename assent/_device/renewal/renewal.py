@@ -18,7 +18,6 @@ from assent._client.backups.copies import has_shares_outside
 from assent._client.members.boards import RESTARTING, known_board
 from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
-from assent._device.device_members import beside
 from assent._device.locating import RETIRED, SUCCESSOR, finish_exchange
 from assent._device.renewal.companions import due_companions, renew_companions, share_board
 from assent._device.renewal.grants import MovedGrants, moved_grants
@@ -35,6 +34,7 @@ from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_id
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import roster_records
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.effective import chain_of
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import NodeJoined, ProposalAnswered

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from assent._device.device_members import beside
 from assent._device.members.devices import node_named
 from assent._device.members.thefts import Secured, secure_wallets
 from assent._device.members.voters import Voter
@@ -13,6 +12,7 @@ from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
 from cluster.protocol.members.board import Board
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.wallets.channel_wallet import how_to_empty
 from policy.profile.wording import remaining
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from functools import reduce
 
 from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.device_members import beside, client_name
 from cluster.protocol.members.statements import Answer, Edits, Member, NodeEdits
 from cluster.protocol.requests.policy_changes import missing_consents, rule_of
 from policy.profile.change_rule import ChangeRule
@@ -81,12 +82,28 @@ def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
     return not edits.resumed and not any(_is_named(party, edits, profiles) for party in parties)
 
 
-def changes_coordinators(edits: Edits, board: Board) -> bool:
-    """Return True if a change adds or removes a coordinator. No coordinator may be able to delay that."""
+def replaces_coordinator(edits: Edits, board: Board) -> bool:
+    """Return True if a change only replaces coordinators, with or without the node and client on their devices.
+
+    No coordinator may be able to delay that.
+    """
     current = board.history.current
     known = {**current.former, **current.members}
-    parties = (*edits.added, *(known[key] for key in edits.removed if key in known))
-    return any(party.kind == "coordinator" for party in parties)
+    leaving = [known[key] for key in edits.removed if key in known]
+    coordinators = {party for party in leaving if party.kind == "coordinator"}
+    if not coordinators or all(new.kind != "coordinator" for new in edits.added):
+        return False
+    hosts = {key for key in edits.removed if coordinators.intersection(beside(board, key))}
+    names = {client_name(party.name.removesuffix("-coordinator")) for party in coordinators}
+    clients = (party for party in leaving if party.kind == "client" and party.name in names)
+    hosted = (party for key in hosts for party in beside(board, key))
+    devices = hosts | {party.identity for party in (*coordinators, *clients, *hosted)}
+    return (
+        devices.issuperset(edits.removed)
+        and all(new.kind == "coordinator" or new.replaces in devices for new in edits.added)
+        and {new.replaces for new in edits.nodes} == hosts
+        and all(hosts and not wallet.t for wallet in edits.wallets)
+    )
 
 
 def _is_named(party: Member, edits: Edits, profiles: Collection[Profile]) -> bool:

@@ -47,7 +47,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.acknowledging import acknowledge_for_owner, acknowledge_if_safe
 from cluster.signer.node.countdowns import Outlook, forecast
 from cluster.signer.node.member_reports import MemberReports, next_report_ms
-from cluster.signer.node.member_rules import Delay, Trust, changes_coordinators, delay_of, strictest_rule
+from cluster.signer.node.member_rules import Delay, Trust, delay_of, replaces_coordinator, strictest_rule
 from cluster.signer.node.owner_commands import (
     EpochAcknowledged,
     MemberCommand,
@@ -183,7 +183,7 @@ class MemberHandler:
             delay.ms <= age_ms
             and not is_signed
             and not self.may_ripen(delay.ms)
-            and not changes_coordinators(change.body.edits, self.board)
+            and not replaces_coordinator(change.body.edits, self.board)
         )
         return Standing(age_ms, delay, answer, is_signed, self._void(change), is_behind)
 

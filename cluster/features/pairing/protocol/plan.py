@@ -18,6 +18,7 @@ from msgspec import Meta, Struct
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.tiers import TIERS
+from cluster.protocol.members.device_members import client_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.public_part import PublicPart, entry_of, own_entry
@@ -106,11 +107,6 @@ class CheckedPlan:
 def devices_of(roster: Roster) -> tuple[Entry, ...]:
     """Return the devices that take part in a pairing: the nodes, then the approvers."""
     return (*roster.nodes, *roster.people)
-
-
-def client_name(node: str) -> str:
-    """Return the roster name of the client on the device of the node `node`, shortened to fit."""
-    return f"{node[:24]}-client"
 
 
 def commitment(identity: bytes, opening: bytes) -> bytes:

@@ -4,9 +4,11 @@ import pytest
 from worlds.absences import come_back, never_confirm
 from worlds.changing import HEAD, OWNER_ALONE, ChangingWorld
 from worlds.members import MemberWorld
+from worlds.nodes import OPEN, started
 from worlds.spends import STRANGER, payment, sweep
 from worlds.suppliers import ACME, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld
 
+from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script
 
@@ -28,16 +30,48 @@ def test_no_coordinator_delays_the_rescue():
     assert view.final is not None
 
 
-def test_no_coordinator_delays_its_replacement():
-    world = SupplierWorld()
-    dora = world.newcomer("dora", "person", roles=("intern",))
-    change = world.propose_members(
-        "node0", world.edits(dora, world.newcomer("next", "coordinator", replaces="coord"))
-    )
-    world.vote(change, "node1", "node2", "ann", "ben")
+def with_a_first_device():
+    """Return a world in which the node `home` has joined with a coordinator and a client that the policy names."""
+    world = started(policy=OPEN + "deny: [{name: barred, when: {asked_by: [node2-client]}}]\n")
+    parties = (world.newcomer(f"node2-{kind}", kind) for kind in ("coordinator", "client"))
+    home = world.new_node("home", replaces="node2")
+    edits = world.node_edits("node0", home, others=world.edits(*parties), node2=Exit.RETIRED)
+    world.vote(world.propose_members("node0", edits), "node1")
+    world.wait(15 * DAY_MS)
+    world.settle(11_000)
+    return world
+
+
+@pytest.mark.parametrize(
+    ("nodes", "more", "is_urgent"),
+    [
+        ((), "", True),
+        (("home",), "", True),
+        ((), "new client", False),
+        ((), "other client", False),
+        (("node1",), "", False),
+        (("home",), "new node", False),
+        (("home",), "threshold", False),
+    ],
+)
+def test_no_coordinator_delays_its_replacement_unless_more_is_changed(nodes, more, is_urgent):
+    world = with_a_first_device()
+    kinds = ("coordinator", "client")
+    added = [world.newcomer(f"next-{it}", it, name=f"node2-{it}", replaces=f"node2-{it}") for it in kinds]
+    if "client" in more:
+        old = "client" if more == "other client" else ""
+        added.append(world.newcomer("till", "client", name=old, replaces=old))
+    edits = world.edits(*added)
+    if nodes:
+        joining = [world.new_node("next", replaces=name) for name in nodes]
+        joining += [world.new_node("shop")] if more == "new node" else []
+        leaving = dict.fromkeys(nodes, Exit.RETIRED)
+        edits = world.node_edits("node0", *joining, t=3 * (more == "threshold"), others=edits, **leaving)
+    change = world.propose_members("node0", edits)
+    assert not world.node("node0").members.has_signed(change)
     never_confirm(world)
-    world.wait(COOLDOWN_MS)
-    assert world.node("node0").members.has_signed(change)
+    world.wait(15 * DAY_MS)
+    assert world.node("node0").members.has_signed(change) == is_urgent
 
 
 @pytest.mark.parametrize(

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.features.pairing.protocol.plan import client_name
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.statements import Member
 
-__all__ = ["beside"]
+__all__ = ["beside", "client_name"]
+
+
+def client_name(node: str) -> str:
+    """Return the roster name of the client on the device of the node `node`, shortened to fit."""
+    return f"{node[:24]}-client"
 
 
 def beside(board: Board, node: bytes) -> tuple[Member, ...]:
