@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from cluster.coordinator.catch_up import GATHER_MS
 from cluster.coordinator.job import Job
 from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.rejection_store import RejectionStore
+from cluster.protocol.machine.rejection_store import Rejection, RejectionStore
 from cluster.protocol.machine.rejection_sync import RejectionSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -24,6 +25,7 @@ FETCH_MS = 10_000
 """How long payments wait for the rejections that a node offers: once for each node, since it may lie."""
 
 _MAX_SEARCHED = 16
+_FEWEST_TO_END = 2
 
 
 def may_cover(refused: SignedMessage, spend_id: bytes, subject: Subject) -> bool:
@@ -46,12 +48,34 @@ class RejectionKeeper(Part):
         self._look_again = look_again
         self._fetch_until_ms: dict[bytes, int] = {}
         self._wall_ms = 0
+        self._roster = roster
+        self._started: Now | None = None
+        self._gathers_before_ms = 0
         self.store = RejectionStore()
-        self.sync = RejectionSync(roster, self.store, self._is_member, CLOCK_SKEW_MS)
+        self.sync = RejectionSync(roster, self.store, self._may_see, CLOCK_SKEW_MS)
+        self.sync.must_wait = self._may_have_ended
 
-    def _is_member(self, node: bytes, wallet_id: bytes) -> bool:
-        wallet = self._wallets.get(wallet_id)
-        return wallet is not None and wallet.charter.participant(node) is not None
+    def _may_see(self, node: bytes, kept: Rejection) -> bool:
+        wallet = self._wallets.get(kept.refusal.header.wallet_id)
+        if wallet is None or wallet.charter.participant(node) is None:
+            return False
+        return not self._is_ended_by(self.sync.ended_at(kept), node, kept)
+
+    def _is_ended_by(self, others: set[bytes], node: bytes, kept: Rejection) -> bool:
+        """Return True if their suspensions keep a rejection from a node. It would bind that node in every wallet."""
+        if kept.approval is not None or node in others or len(others) < _FEWEST_TO_END:
+            return False
+        charters = (wallet.charter for wallet in self._wallets.values())
+        return all(
+            len(it.participants(others)) >= it.t for it in charters if it.participant(node) is not None
+        )
+
+    def _may_have_ended(self, node: bytes, kept: Rejection) -> bool:
+        """Return True just after a start, while the other nodes may yet say that an older rejection has ended."""
+        if kept.refusal.body.said_at_ms >= self._gathers_before_ms:
+            return False
+        silent = {entry.identity for entry in self._roster.nodes} - self.sync.confirmed_by(kept) - {node}
+        return self._is_ended_by(silent | self.sync.ended_at(kept), node, kept)
 
     def is_uninformed(self, job: Job, node: bytes, now: Now) -> bool:
         """Return True if a node must not be asked to sign or book a request yet, as it may lack a rejection."""
@@ -85,6 +109,9 @@ class RejectionKeeper(Part):
     def tick(self, turn: Turn) -> int | None:
         """Offer each node the rejections that it has not confirmed."""
         self._wall_ms = turn.now.wall_ms
+        started = self._started = self._started or turn.now
+        is_gathering = turn.now.monotonic_ms < started.monotonic_ms + GATHER_MS
+        self._gathers_before_ms = started.wall_ms if is_gathering else 0
         return self.sync.offer(turn)
 
 

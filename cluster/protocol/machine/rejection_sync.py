@@ -37,6 +37,8 @@ class _Run:
     confirmed: set[bytes] = field(default_factory=set)
     offered: tuple[bytes, ...] = ()
     wanted: tuple[bytes, ...] = ()
+    ended: frozenset[bytes] = frozenset()
+    """Its latest list of ended rejections, which outlasts its restart until it sends another."""
     pause: Backoff = field(default_factory=lambda: Backoff(longest_ms=ATTENDED_PAUSE_MS))
 
 
@@ -44,21 +46,26 @@ class RejectionSync:
     """One machine's side of the exchange with all its peers."""
 
     def __init__(
-        self, roster: Roster, store: RejectionStore, may_see: Callable[[bytes, bytes], bool], skew_ms: int
+        self, roster: Roster, store: RejectionStore, may_see: Callable[[bytes, Rejection], bool], skew_ms: int
     ) -> None:
-        """`may_see(peer, wallet_id)` says who gets a wallet's requests. A reply may be dated `skew_ms` ahead."""
+        """`may_see(peer, kept)` says who gets a rejection. A reply may be dated `skew_ms` ahead."""
         self._roster = roster
         self._store = store
         self._may_see = may_see
         self._skew_ms = skew_ms
         self._runs: dict[bytes, _Run] = {}
+        self.is_suspended: Callable[[bytes], bool] | None = None
+        """At a node, returns True for an approver whom its owner has suspended."""
+        self.must_wait: Callable[[bytes, Rejection], bool] = lambda peer, kept: False
+        """Returns True if a rejection is not to be offered to a peer yet."""
 
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         run = self._runs.get(header.sender)
         if run is None or run.boot_id != header.boot_id:
             answers = RateLimit(8, 1_000) if run is None else run.answers
-            run = self._runs[header.sender] = _Run(header.boot_id, answers)
+            ended = frozenset() if run is None else run.ended
+            run = self._runs[header.sender] = _Run(header.boot_id, answers, ended=ended)
         run.heard_ms = now_ms
         if header.kind is Kind.HELLO:
             run.revision = int.from_bytes(header.session_id, "big")
@@ -71,6 +78,14 @@ class RejectionSync:
         shown = self._shown(peer, wall_ms)
         return [kept for kept in shown if kept.approval is None and kept.refusal.id not in run.confirmed]
 
+    def ended_at(self, kept: Rejection) -> set[bytes]:
+        """Return the nodes which say that they keep a rejection, and have suspended its approver."""
+        return {peer for peer, run in self._runs.items() if kept.refusal.id in run.ended}
+
+    def confirmed_by(self, kept: Rejection) -> set[bytes]:
+        """Return the peers that have confirmed a rejection in their present run."""
+        return {peer for peer, run in self._runs.items() if kept.refusal.id in run.confirmed}
+
     def awaits(self, peer: bytes) -> bool:
         """Return True if a peer has offered replies that this machine has yet to read."""
         return peer in self._runs and bool(self._runs[peer].wanted)
@@ -80,13 +95,15 @@ class RejectionSync:
         body, peer = message.body, message.header.sender
         assert isinstance(body, Rejections)
         run = self._runs[peer]
+        run.ended = frozenset(body.ended)
         settled = [reply_id(passed) for passed in body.replies if self._take(passed, turn)]
         held = {reply.id for kept in self._store.by_topic.values() for reply in kept.replies}
         read = [reply_id(passed) for passed in body.replies]
         run.confirmed = held.intersection((*run.confirmed, *body.confirmed, *body.offered, *read))
         run.wanted = tuple(key for key in body.offered or run.wanted if key not in held and key not in read)
         confirmed = (*settled, *(key for key in body.offered if key in held))[:MAX_OFFERED]
-        answer = Rejections((), run.wanted if body.offered else (), confirmed, self._wanted(peer, body, turn))
+        replies, ended = self._wanted(peer, body, turn), self._ended(peer, turn.now.wall_ms)
+        answer = Rejections((), run.wanted if body.offered else (), confirmed, replies, ended)
         if answer.wanted or answer.confirmed or answer.replies:
             sent = turn.send(Kind.REJECTIONS, peer, answer)
             run.pause.due_ms += transfer_ms(len(sent.letter))
@@ -114,24 +131,33 @@ class RejectionSync:
         for peer, run in self._runs.items() if self._store.by_topic else ():
             if (run.revision or 0) < REJECTIONS_REVISION or now_ms - run.heard_ms > SILENT_AFTER_MS:
                 continue
-            keys = (reply.id for kept in self._shown(peer, turn.now.wall_ms) for reply in kept.replies)
-            offered = tuple(key for key in keys if key not in run.confirmed)[:MAX_OFFERED]
+            ended = self._ended(peer, turn.now.wall_ms)
+            settled = run.confirmed - run.ended.symmetric_difference(ended)
+            due = (kept for kept in self._shown(peer, turn.now.wall_ms) if not self.must_wait(peer, kept))
+            keys = (reply.id for kept in due for reply in kept.replies)
+            offered = tuple(key for key in keys if key not in settled)[:MAX_OFFERED]
             if offered != run.offered:
                 run.pause = Backoff(longest_ms=ATTENDED_PAUSE_MS)
                 run.offered = offered
             if offered and run.pause.is_due(now_ms):
-                turn.send(Kind.REJECTIONS, peer, Rejections(offered, (), (), ()))
+                turn.send(Kind.REJECTIONS, peer, Rejections(offered, (), (), (), ended))
                 run.pause.sent(now_ms)
             if offered:
                 deadlines.append(run.pause.due_ms)
         return min(deadlines, default=None)
+
+    def _ended(self, peer: bytes, wall_ms: int) -> tuple[bytes, ...]:
+        if self.is_suspended is None:
+            return tuple(sorted(self._runs[peer].ended))
+        shown = self._shown(peer, wall_ms)
+        return tuple(kept.refusal.id for kept in shown if self.is_suspended(kept.person))[:MAX_OFFERED]
 
     def _shown(self, peer: bytes, wall_ms: int) -> Iterator[Rejection]:
         for kept in self._store.running(wall_ms):
             if kept.refusal.body.said_at_ms > wall_ms + self._skew_ms:
                 continue  # it was stored while this clock was fast, and no peer would confirm it yet
             wallet_id = kept.refusal.header.wallet_id
-            if self._may_see(peer, wallet_id) and self._roster.counts_in(kept.person, wallet_id):
+            if self._may_see(peer, kept) and self._roster.counts_in(kept.person, wallet_id):
                 yield kept
 
 

@@ -57,13 +57,15 @@ class Rejections(Extensible, frozen=True):
     """One step in passing on the approvers' rejections of the last 7 days. Only revision 10 and later get it.
 
     The ids in `offered` are answered with those that are `wanted`, and those with the `replies`. `confirmed` has
-    the ids that the sender has stored, or has read and does not keep.
+    the ids that the sender has stored, or has read and does not keep. A node lists in `ended` all that it keeps
+    of approvers whom its owner has suspended, and a coordinator repeats that node's latest list.
     """
 
     offered: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
     wanted: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
     confirmed: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
     replies: Annotated[tuple[PassedReply, ...], Meta(max_length=MAX_PASSED_REPLIES)]
+    ended: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)] = ()
 
 
 class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

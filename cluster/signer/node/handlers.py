@@ -156,6 +156,7 @@ class Handlers:
         """The coordinators that have greeted this node and carry messages for oracles and channels."""
         self.parts: Parts[Any] = Parts(self, features, guard)
         self.rejections = self.parts.add(RejectionPasser(roster, wallets, self.signing, self.routers))
+        self.rejections.sync.is_suspended = lambda person: person in judge.suspensions.keys
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None

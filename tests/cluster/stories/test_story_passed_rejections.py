@@ -271,6 +271,63 @@ def test_no_replay_revives_it_after_her_suspension():
     assert not firm.needs_ann()
 
 
+def restored_after_her_suspension(*nodes):
+    firm = Firm()
+    firm.refused()
+    firm.forget()
+    firm.lose_kinds(Kind.REJECTIONS)
+    firm.world.suspend("ann", *nodes)
+    firm.world.run(ms=1_000)
+    firm.world.hook = honest
+    firm.world.run(ms=8_000)
+    firm.start("node2", is_restored=True)
+    return firm
+
+
+@pytest.mark.parametrize("nodes", [("node0",), ("node0", "node2"), ("node0", "node1")])
+def test_it_is_passed_on_until_a_quorum_of_other_nodes_has_suspended_her(nodes):
+    firm = restored_after_her_suspension(*nodes)
+    assert bool(firm.kept("node2")) == ("node1" not in nodes)
+
+
+@pytest.mark.parametrize("restarted", ["node0", "coord"])
+def test_no_restart_revives_what_her_suspension_ended(restarted):
+    firm = restored_after_her_suspension("node0", "node1")
+    firm.world.hook = lambda sent: [] if (sent.sender, sent.kind) == ("node0", Kind.REJECTIONS) else [sent]
+    firm.world.restart(restarted)
+    firm.world.run(ms=6_000)
+    firm.world.hook = honest
+    firm.world.run(ms=12_000)
+    kinds = set()
+    firm.world.hook = lambda sent: kinds.add(sent.kind) or [sent]
+    firm.world.run(ms=12_000)
+    assert Kind.REJECTIONS not in kinds
+    assert not firm.kept("node2")
+
+
+def test_a_new_node_pays_without_her_while_she_is_suspended_and_not_once_she_is_resumed():
+    firm = Firm()
+    world = firm.world
+    change_id = world.propose_members("node0", world.node_edits("node0", world.new_node("shop")))
+    world.vote(change_id, *QUORUM, "bob", "tom")
+    firm.refused()
+    world.suspend("ann", "node0", "node1")
+    world.wait(3 * DAY_MS)
+    world.admit_node("shop", READY)
+    world.settle(20_000)
+    firm.wallet = world.current(firm.wallet)
+    firm.stop(*QUORUM)
+    assert not firm.needs_ann()
+    firm.start(*QUORUM)
+    world.vote(world.propose_members("node0", world.edits(resumed=["ann"])), *QUORUM, "shop", "bob", "tom")
+    assert not firm.kept("shop")
+    world.wait(3 * DAY_MS)
+    world.settle(20_000)
+    assert firm.kept("shop")
+    firm.stop(*QUORUM)
+    assert firm.needs_ann(coins="c")
+
+
 def test_only_her_own_reply_to_that_very_request_is_taken():
     firm = Firm()
     firm.missed()
