@@ -22,6 +22,7 @@ from assent.events import ignore
 from assent.service.channels import ChannelWorker
 from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
+from assent.service.status import StatusBoard
 from assent.service.worker import WalletWorker
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed
@@ -137,15 +138,18 @@ class Client(Purse):
     def run_service(self, rounds):
         """Run the workers of all wallets, and return the troubles that they report."""
         events, steps = [], []
+        board = StatusBoard(events.append)
+        board.start_check.expect(wallet.wallet_id for wallet in self.cluster.wallets.values())
         requests = OpenRequests(events.append, self.datadir, self.keys)
         with ExitStack() as stack:
             stack.callback(requests._call, requests._disconnect)
             for name in self.cluster.wallets:
-                client, wallet = stack.enter_context(self.opened(name, events.append))
+                client, wallet = stack.enter_context(self.opened(name, board.report))
                 if name == CHANNELS:
                     line = stack.enter_context(news_line(client, wallet.known.wallet))
-                    steps.append(ChannelWorker(client, wallet, line).step)
-                    continue
+                    steps.append(
+                        ChannelWorker(client, wallet, line, is_checking=board.start_check.is_running).step
+                    )
                 worker = WalletWorker(client, wallet, requests, ServiceConfig(batch_every_s=0))
                 steps.append(lambda worker=worker: worker.has_work() and worker.step())
             for _ in range(rounds):
