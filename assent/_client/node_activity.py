@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from assent._client.members.boards import node_beside
+from assent._client.members.known import node_beside
 from assent.node import Node
 from cluster.admin.recent_verbs import FetchRecent, ListRecent
 from cluster.admin.requests import GetStatus

@@ -150,6 +150,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.confirm_clock(sign),
         lambda: node.confirm_date(1, sign),
         lambda: node.end_quarantine(sign),
+        lambda: node.acknowledge_epoch(ID, sign),
         lambda: node.find("ab"),
         lambda: node.approve(ID, sign),
         lambda: node.approve_unlocked(ID, b"token"),

@@ -6,7 +6,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members
+from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members, node_beside
 from assent._client.members.recorded import recorded_board, with_roster
 from assent.node import Node, process_of
 from cluster.admin.member_files import board_of, read_members_file
@@ -43,13 +43,6 @@ _CATCH_UP_S = 10.0
 
 RESCUE_WAIT_S = 1.0
 """How long a rescue waits for a reply of the node beside its client, which may hang."""
-
-
-def node_beside(client: DataDir) -> DataDir | None:
-    """Return the data directory of the node on a client's device, or None if the client is alone."""
-    device = DataDir(client.root.parent, client.network)
-    is_beside = device.beside("client").path == client.path and device.config_file.exists()
-    return device if is_beside and read_config(device).role == "node" else None
 
 
 def known_board(datadir: DataDir) -> Board:

@@ -13,7 +13,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 
-__all__ = ["known_members", "ask_or_look_up", "is_served", "RESTARTING"]
+__all__ = ["known_members", "ask_or_look_up", "is_served", "node_beside", "RESTARTING"]
 
 
 RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-lost"})
@@ -24,6 +24,13 @@ _ASKS = 3
 
 
 _Known = TypeVar("_Known")
+
+
+def node_beside(client: DataDir) -> DataDir | None:
+    """Return the data directory of the node on a client's device, or None if the client is alone."""
+    device = DataDir(client.root.parent, client.network)
+    is_beside = device.beside("client").path == client.path and device.config_file.exists()
+    return device if is_beside and read_config(device).role == "node" else None
 
 
 def known_members(datadir: DataDir, timeout_s: float | None = None) -> MembersShown:

@@ -16,9 +16,7 @@ from assent._client.books.channel_rows import TITLES
 from assent._client.books.channels import ChannelFunds
 from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
-from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.channel_history import LightningEntry
-from assent._client.payments.signed_elsewhere import info_elsewhere, signed_elsewhere
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
 from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
@@ -164,6 +162,10 @@ def history(call: Call, *, wallet: str) -> None:
             call.output.talk(f"{report.left_out:,} older transactions are shown only on the first device")
         _print_history(call.output, report.history, report.freshness)
         return
+    # Imported late: `balance` needs none of the code that asks a node.
+    from assent._client.payment_search import look_for_payments
+    from assent._client.payments.signed_elsewhere import info_elsewhere, signed_elsewhere
+
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         warn_of_stale_channels(call, synced)
