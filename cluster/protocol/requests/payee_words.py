@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterator
 
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
+from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_proposals import rule_in
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import utc_date
@@ -123,6 +125,16 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
         return (
             "not received yet; its owner must run it online, or carry a bundle to it if it has 0.14 or later"
         )
+    if any(
+        who == dossier.proposer or may_send(rule_in(report), roster, who, yes=False)
+        for who in dossier.said(yes=False)
+    ):
+        return "it has not confirmed the cancellation yet, which must reach it online or in a bundle"
+    return _waiting(dossier, node, roster, wall_ms, date)
+
+
+def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> str:
+    report = dossier.reports[node]
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
     if report.why in {CATCHING_UP, CUT_OFF}:

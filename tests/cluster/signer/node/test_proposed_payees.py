@@ -335,3 +335,14 @@ def test_nodes_carry_a_proposal_between_coordinators() -> None:
     world.reply(payee_id, "ben")
     world.wait(COOLDOWN_MS)
     assert world.listing() == world.everyone
+
+
+@pytest.mark.parametrize(("who", "cancels"), [("ann", True), ("cara", True), ("node0", False)])
+def test_a_node_that_is_off_is_not_said_to_add_a_cancelled_payee(who: str, cancels: bool) -> None:
+    world = SupplierWorld()
+    payee_id = world.propose_payee("ann")
+    world.reply(payee_id, "ben")
+    world.stop("node2")
+    world.reply(payee_id, who, yes=False)
+    line = next(line for line in world.seen_by("ben", payee_id).lines if "node2" in line)
+    assert ("cancellation" in line, "takes effect" in line) == (cancels, not cancels)
