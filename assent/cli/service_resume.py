@@ -48,6 +48,7 @@ _WITH_TXID = re.compile(r"(.+)=([0-9a-fA-F]{8,64})")
 @click.option(
     "--unpaid", multiple=True, metavar="ID", help="Nothing paid this held payment, so it goes on. Repeatable."
 )
+@click.option("--again", is_flag=True, help="Allow --unpaid for a payment that a confirmed spend matches.")
 @click.option(
     "--accept-matches",
     is_flag=True,
@@ -67,6 +68,7 @@ def resume(
     forget_keys: bool,
     paid: tuple[str, ...],
     unpaid: tuple[str, ...],
+    again: bool,
     accept_matches: bool,
     pay_unmatched: bool,
 ) -> None:
@@ -88,7 +90,7 @@ def resume(
     elif next_index is None:
         raise click.UsageError("Missing option '--next-index'.")
     else:
-        given = Decisions(tuple(map(_with_txid, paid)), unpaid, accept_matches, pay_unmatched)
+        given = Decisions(tuple(map(_with_txid, paid)), unpaid, accept_matches, pay_unmatched, again)
         _print(call, _resume(call, wallet, next_index, given, asks=not forget_keys))
 
 

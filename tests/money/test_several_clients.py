@@ -111,6 +111,7 @@ def test_an_equal_payment_of_another_client_is_pending(
         result = pair.pocket(*PAY, *more, fails=exit_code)
         assert (result["error"]["code"], result["outcome"], result["payment"]) == (code, "pending", None)
         assert (result["other_client"]["client"], result["other_client"]["signed"]) == ("laptop", signed)
+        assert ("`assent refuse " in result["error"]["text"]) is not signed
     assert pair.pocket.asked == 0
 
 

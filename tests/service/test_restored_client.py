@@ -321,3 +321,50 @@ def test_the_start_check_does_not_wait_for_ever(pocket):
     assert check.is_running()
     pocket.world.advance(15_001)
     assert not check.is_running()
+
+
+@pytest.fixture
+def restored(pocket):
+    pocket.queue_and_copy(1)
+    pocket.work()
+    pocket.restore()
+    pocket("balance")
+    return pocket
+
+
+def text_of(pocket, *words):
+    assert run([*words, "--datadir", "client"]) == 0
+    return pocket.capsys.readouterr().out
+
+
+def test_calling_a_matched_payment_unpaid_needs_again(restored):
+    assert "--again" in restored.resume("--unpaid", "w1", fails=2)["error"]["text"]
+    restored.work(1)
+    assert restored.payees(mined=True) == [1]
+    restored.resume("--unpaid", "w1", "--again")
+    restored.work(1)
+    assert restored.payees(mined=True) == [1, 1]
+
+
+def test_an_old_copy_warns_that_an_address_may_be_taken(restored):
+    restored("receive")
+    assert "may have given this address" in restored.said
+    restored.resume()
+    assert restored("receive")["synced"]
+
+
+def test_a_held_payment_is_shown_as_held(restored):
+    listed = text_of(restored, "payments")
+    assert "held (may be paid)" in listed
+    assert "assent service resume" in listed
+    assert "expires" not in text_of(restored, "payments", "w1")
+
+
+def test_withdrawing_a_held_payment_says_that_it_may_be_paid(restored):
+    assert "may have paid it already" in text_of(restored, "cancel", "w1", *PASS)
+
+
+def test_a_repeated_decision_names_its_one_fault(restored):
+    assert "named twice;" in restored.resume("--paid", "w1", "--paid", "w1", fails=2)["error"]["text"]
+    restored.resume("--paid", "w1")
+    assert "not held, but confirmed" in restored.resume("--paid", "w1", fails=2)["error"]["text"]

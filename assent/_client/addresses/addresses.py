@@ -12,7 +12,7 @@ import time
 from msgspec import Struct
 
 from assent._client.addresses.lanes import receiving_lane, start_lane, stored_history
-from assent._client.held_programs import check_not_held
+from assent._client.held_programs import HoldReason, check_not_held, hold_of
 from assent._client.payment_state.address_keys import count_of_token, index_of_key
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
@@ -57,7 +57,8 @@ _GAP_ADVICE = (
 class NewAddress(Struct, frozen=True):
     """A receiving address that has just been handed out.
 
-    `warning` is "" if the wallet was synced with the chain first. Otherwise it says what is not known.
+    `warning` is "" if the wallet was synced with the chain first, and the client is not held as an old copy.
+    Otherwise it says what is not known.
     `theft` is "" unless a stolen node has a share, and then says not to pay into the wallet.
     """
 
@@ -327,7 +328,18 @@ def _check_token_has_some_left(party: Party, entry: Proposed, book: WalletDb, to
 def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
     index = _next_index(party, entry, book)
     address = _record(party, entry, book, index)
-    return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
+    warning = "; ".join(filter(None, (_old_copy_warning(party, entry), _warning(book, why_unsynced))))
+    return NewAddress(address, index, warning, _theft(party, entry))
+
+
+def _old_copy_warning(party: Party, entry: Proposed) -> str:
+    hold = hold_of(wallets_of_client(party), require_complete(entry.wallet).wallet_id)
+    if hold is None or hold.reason is HoldReason.NO_HISTORY:
+        return ""
+    return (
+        "the client seems to be an old copy, and may have given this address to somebody else; "
+        "run `assent service resume` there, and take another"
+    )
 
 
 def _theft(party: Party, entry: Proposed) -> str:

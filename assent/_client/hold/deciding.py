@@ -40,12 +40,14 @@ class Decisions:
         unpaid: payments that nothing has paid. They go on, or expire if their deadline has passed.
         accept_matches: a payment is paid if just one confirmed spend, of this client, pays it and no equal one.
         pay_unmatched: a payment is unpaid if it is no invoice, and no listed spend pays any of its payees.
+        again: `unpaid` may name a payment that an unclaimed output of a confirmed spend matches.
     """
 
     paid: tuple[tuple[str, str], ...] = ()
     unpaid: tuple[str, ...] = ()
     accept_matches: bool = False
     pay_unmatched: bool = False
+    again: bool = False
 
 
 class Decided:
@@ -71,6 +73,8 @@ class Decided:
                 self.unpaid.append(self._undecided.pop(payment.id))
         for spend, payments in self.paid.items():
             self._check_shares(spend, payments)
+        for payment in () if decisions.again else self.unpaid:
+            self._check_unmatched(payment)
 
     @property
     def undecided(self) -> list[Payment]:
@@ -90,10 +94,28 @@ class Decided:
     def _take(self, name: str) -> Payment:
         payment_id = find_named(self._ledger, name)
         if payment_id not in self._undecided:
-            raise _invalid(
-                f"payment {payment_id.hex()[:12]} is named twice, is not held, or is held as a part of its batch"
-            )
+            raise _invalid(f"payment {payment_id.hex()[:12]} {self._why_undecidable(payment_id)}")
         return self._undecided.pop(payment_id)
+
+    def _why_undecidable(self, payment_id: bytes) -> str:
+        for held in self._doubts.matches:
+            if held.id == payment_id:
+                return "is named twice"
+            if payment_id in held.members:
+                return f"is held as a part of its batch, so name {held.short_id}"
+        state = self._ledger.state_of(payment_id)
+        if (payment := state.payments.get(payment_id)) is None:
+            return "is not held"
+        return f"is not held, but {state.status(payment).replace('_', ' ')}"
+
+    def _check_unmatched(self, payment: Payment) -> None:
+        for spend in self._doubts.matches[payment]:
+            left = Counter(spend.outputs) - _owed(spend, self.paid.get(spend, ()))
+            if spend.imported is not None and _owed(spend, [payment]) & left:
+                raise _invalid(
+                    f"{shown_txid(spend.txid)} seems to have paid payment {payment.short_id}; "
+                    "add --again only if it paid another bill"
+                )
 
     def _needs_no_spend(self, payment: Payment) -> bool:
         """Return True for an invoice that only channels or another swap can have paid."""

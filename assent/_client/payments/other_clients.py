@@ -271,6 +271,10 @@ def pending_elsewhere(other: ListedSpend, override: str) -> ClusterError:
     error: ClusterError
     if not other.raw:
         text = f"client {name} has already requested this payment, which waits for approval; {advice}"
+        text += (
+            f"; if {name} is lost, approve its request and run `assent finish {txid[:12]}`, "
+            f"or run `assent refuse {other.request_id.hex()[:16]}` on the nodes"
+        )
         error = Waiting(text, code="requested-at-other-client")
     else:  # a signature is no evidence of a broadcast
         text = f"client {name} has already had this payment signed, as {txid}, which is in no block yet; {advice}"

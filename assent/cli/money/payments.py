@@ -12,7 +12,7 @@ from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import RULED_OUT, msats
+from assent._client.payments.wording import IN_DOUBT, RULED_OUT, msats
 from assent._client.session import ClientSession
 from assent._client.signing.awaited_words import awaited_line, is_only_delay
 from assent._client.signing.events import with_codes
@@ -158,13 +158,17 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         f"{payment.id[:12]}: "
         + awaited_line(one_line(payment.explanation), f"still needs, by {local_date(payment.deadline_ms)}")
         for payment in listed
-        if payment.status is Status.AWAITING_APPROVAL and payment.explanation
+        if payment.status is Status.AWAITING_APPROVAL and payment.explanation and not _is_held(payment)
     )
     elsewhere = (
         f"{payment.id[:12]}: {one_line(payment.explanation)}"
         for payment in listed
         if payment.explanation
-        and (payment.perhaps_paid or (payment.origin is Origin.CHAIN and payment.status in OPEN))
+        and (
+            payment.perhaps_paid
+            or _is_held(payment)
+            or (payment.origin is Origin.CHAIN and payment.status in OPEN)
+        )
     )
     return "\n".join((rows, *waiting, *elsewhere))
 
@@ -182,6 +186,7 @@ def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = Fal
         payment.status in OPEN
         and payment.status is not Status.BROADCAST
         and payment.origin is not Origin.CHAIN
+        and not _is_held(payment)
     ):
         where = " on the first device, or the one that started it," if is_relayed else ""
         cancel = f"`assent cancel {payment.id[:12]}`{where} stops it earlier"
@@ -233,7 +238,15 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         yield "request", f"{payment.request_id[:16]}, verification number {number}"
 
 
+def _is_held(payment: PaymentInfo) -> bool:
+    return payment.explanation == IN_DOUBT
+
+
 def _status(payment: PaymentInfo) -> str:
+    return "held (may be paid)" if _is_held(payment) and payment.status in OPEN else _progress(payment)
+
+
+def _progress(payment: PaymentInfo) -> str:
     stage = InvoiceStage.UNFUNDED if payment.invoice is None else payment.invoice.stage
     if payment.channel is not None and (text := _BY_CHANNEL.get(payment.status)):
         return text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
-from assent._client.payments.wording import RULED_OUT
+from assent._client.payments.wording import IN_DOUBT, RULED_OUT
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
@@ -29,6 +29,8 @@ def print_payment(output: Output, result: PaymentResult) -> None:
             text = f"{result.txid} is confirmed"
         case Status.CANCELLED:
             text = f"{result.txid} is confirmed, so payment {short_id} is cancelled"
+        case Status.CANCELLING if payment.explanation == IN_DOUBT:
+            text = f"payment {short_id} is not cancelled yet: {IN_DOUBT}"
         case Status.CANCELLING:
             text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
         case Status.WITHDRAWN | Status.FAILED:
