@@ -10,6 +10,9 @@ from msgspec import Struct
 from policy.budget.bookings import Booking
 from policy.quorum import Conditions, RoleWait
 
+NOT_CAUGHT_UP = "this node must first learn from its coordinators whether anybody has cancelled the spend"
+"""The end of a reason whose wait is over, at a node that has not caught up."""
+
 
 class Outcome(IntEnum):
     """The outcomes, ordered from most permissive to strictest, so that `max` picks the one that wins."""

@@ -13,7 +13,7 @@ from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
 from policy.profile.wording import duration, remaining, remaining_of, shown
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait
-from policy.verdict import Outcome, Reason, Tally
+from policy.verdict import NOT_CAUGHT_UP, Outcome, Reason, Tally
 
 
 class Decided(Struct, frozen=True):
@@ -197,9 +197,6 @@ def _owner(tier: Tier, ask: Ask, facts: Facts) -> Reason:
         text = f"tier `{tier.name}` asks the owner for the number shown on the requesting device"
         return Reason(tags.ASK_NUMBER, tier.line, text, Outcome.ASK)
     return Reason(tags.ASK, tier.line, f"tier `{tier.name}` asks, and the owner approved", Outcome.APPROVE)
-
-
-NOT_CAUGHT_UP = "this node must first learn from its coordinators whether anybody has cancelled the spend"
 
 
 def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], int | None]:

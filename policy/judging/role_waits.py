@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from policy.judging import tags
-from policy.judging.deciding import NOT_CAUGHT_UP, Decided
+from policy.judging.deciding import Decided
 from policy.judging.facts import Facts
 from policy.profile.profile import Tier
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
-from policy.verdict import Outcome, Reason
+from policy.verdict import NOT_CAUGHT_UP, Outcome, Reason
 
 
 def with_role_wait(decided: Decided, tier: Tier, facts: Facts) -> Decided:

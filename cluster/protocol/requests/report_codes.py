@@ -14,9 +14,8 @@ import re
 from collections.abc import Iterable, Iterator
 
 from cluster.protocol.requests.precedents import PayeeRefused
-from policy.judging.deciding import NOT_CAUGHT_UP
 from policy.quorum import RoleWait
-from policy.verdict import Judgement, Outcome, Tally
+from policy.verdict import NOT_CAUGHT_UP, Judgement, Outcome, Tally
 
 NEEDS_OWNER = "needs-owner"
 
