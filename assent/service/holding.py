@@ -41,12 +41,17 @@ class HoldWatch:
         self._node_awaited_until = time.monotonic() + _NODE_WAIT_S
         self.is_held = False
 
+    @property
+    def is_first(self) -> bool:
+        """True until the first question was asked or put off."""
+        return not self._retry.tries
+
     def ask(self, state: PaymentState) -> bool:
         """Ask if that is due, and return True if it was."""
         ledger = self._wallet.ledger
         if (ledger.has_asked and self._is_node_sure) or not self._retry.is_due:
             return False
-        if not self._retry.tries and self._has_urgent_work(state):
+        if self.is_first and self._has_urgent_work(state):
             self._retry.postpone()
             return False
         awaits_node = time.monotonic() < self._node_awaited_until

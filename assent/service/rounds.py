@@ -88,8 +88,16 @@ class Rounds:
 
     def take(self, load_if_changed: Callable[[], bool]) -> bool:
         """Take a round, and return False if it had no step. `load_if_changed` is True if it has called `use_state`."""
+        return self._take(self._due_steps(), load_if_changed)
+
+    def take_races(self, load_if_changed: Callable[[], bool]) -> bool:
+        """Take a round of only the cancellations, refunds and rescues, which wait for no list of other payments."""
+        if not any(map(_races, self._state.holders())):
+            return False
+        return self._take([step for step in self._due_steps() if _races(step.payment)], load_if_changed)
+
+    def _take(self, steps: Sequence[_Step], load_if_changed: Callable[[], bool]) -> bool:
         with ExitStack() as locks:
-            steps = self._due_steps()
             locked = self._lock(locks, steps)
             if locked and load_if_changed():  # a command may have driven one of them until just now
                 steps = self._due_steps()
@@ -177,7 +185,7 @@ class Rounds:
     def _request(self, step: _Step) -> None:
         try:
             if step.action is _Action.REDRAFT:
-                if step.payment.stop is None and not step.payment.has_given_inputs:  # see `Plan.is_urgent`
+                if not _races(step.payment):
                     look_at_other_clients(self._client, self._wallet)
                 self._driver.seek_signature(step.payment.id)
                 self._postpone(step)
@@ -216,6 +224,10 @@ class Rounds:
             if not is_ordinary or retry.tries >= _QUIET_TRIES:
                 retry.report(self._wallet.progress, trouble)
         retry.postpone()
+
+
+def _races(payment: Payment) -> bool:
+    return payment.stop is not None or payment.has_given_inputs  # see `Plan.is_urgent`
 
 
 def _split(steps: Sequence[_Step]) -> tuple[list[_Step], list[_Step]]:

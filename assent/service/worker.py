@@ -90,7 +90,9 @@ class WalletWorker:
 
     def step(self) -> bool:
         """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
-        if self._hold.ask(self._state):  # before the first sync, which may stop payments
+        if self._hold.is_first and self._hold.ask(
+            self._state
+        ):  # before the first sync, which may stop payments
             self._load()
         if self._reconnect.is_due and time.monotonic() >= self._sync_at:
             self._sync()
@@ -98,11 +100,16 @@ class WalletWorker:
             self._load()
         if self._suspended.withdraw(self._state):
             self._load()
+        # Each of the later steps may wait for a silent coordinator or node. The sync has made the claims.
+        if has_raced := self._rounds.take_races(self._load_if_changed):
+            self._load()
+        if self._hold.ask(self._state):
+            self._load()
         if has_drafted := self._queue.step(self._state):
             self._load()
         if has_stepped := self._rounds.take(self._load_if_changed):
             self._stamp = b""  # load again before the next round, together with what arrives until then
-        return has_drafted or has_stepped
+        return has_raced or has_drafted or has_stepped
 
     def rests_until(self) -> float:
         """Return the monotonic time until which only a new record or a commit can make a step due."""
