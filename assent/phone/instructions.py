@@ -17,7 +17,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
-from assent._client.payments.other_half import check_invoice_half
+from assent._client.payments.other_half import check_invoice_half, check_keeps_way
 from assent._client.payments.plan import Plan, StalePlan, commit
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner
@@ -81,6 +81,7 @@ class DeviceInstructions:
         with _naming(wallet, device, b""):
             planner = _planner_for(wallet, device, wish)
             match = planner.repeat().match
+            check_keeps_way(wallet, planner.order)
         with _naming(wallet, device, b"" if match is None else match.id):
             Broadcaster(
                 wallet, patient=False
@@ -137,7 +138,7 @@ class DeviceInstructions:
                 if plan.attempt is not None and device != HERE:
                     self._allowance.check(wallet, device)
                 if plan.is_new and draft.order is not None and draft.order.swapped is None:
-                    check_invoice_half(PaymentCommand(wallet, lambda: client), draft.order)
+                    check_invoice_half(PaymentCommand(wallet, lambda: client), draft.order, keeps_way=True)
                 has_rows = isinstance(draft.wish, DraftRows) or len(plan.payment.outputs) > 1
                 screen_plan(client, wallet, plan, has_rows=has_rows)
                 authority = Authority.of(client, wallet.ledger.wallet_id)

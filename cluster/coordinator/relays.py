@@ -22,9 +22,11 @@ from cluster.protocol.messages.kinds import (
     HeadReply,
     Heartbeat,
     Kind,
+    Request,
     SignedMessage,
 )
 from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.requests.bill_questions import QUESTIONS_PER_DRY_RUN, asked_script
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.request_store import HasQuota
 from cluster.protocol.roster.roster import Roster
@@ -214,18 +216,21 @@ class DryRunForwarder:
     def __init__(self, roster: Roster, request_store: HasQuota) -> None:
         self._roster = roster
         self._tries = QueryLimit(request_store)
+        self._questions = QueryLimit(request_store, QUESTIONS_PER_DRY_RUN)
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a payment's dry run, or a node's reply to it, unchanged. The recipient verifies the signature."""
         header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
+        is_question = isinstance(body, Request) and asked_script(body) is not None
+        limit = self._questions if is_question else self._tries
         if isinstance(body, DryRunReply):
             if self._roster.client(body.client) is None:
                 raise BadMessage(
                     "trial-stranger", "the reply is addressed to a client that is not in the roster"
                 )
             addressees = [body.client]
-        elif not self._tries.try_acquire(header.sender, turn.now.wall_ms):
+        elif not limit.try_acquire(header.sender, turn.now.wall_ms):
             turn.reply(message, Kind.BUSY, Busy(60_000))
             return
         for addressee in addressees:

@@ -25,18 +25,24 @@ from worlds.policed import PolicedWorld
 from worlds.provider import Provider
 
 import assent
+from assent._client.lost_requests import LostRequests, NodeAnswer
+from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import wallet_beside
+from assent._client.payments.missed_requests import record_missed
+from assent._client.payments.remembered import ask_members
 from assent.cli.commands import run
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
 from cluster.errors import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.protocol.messages.kinds import Decision, DryRunReply
+from cluster.protocol.requests.request_store import Quota
 from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, Freeze
 from lightning.values import Refusal
 from taproot import Network, WalletPath, script_to_address
+from taproot.invoices import read_invoice
 
 FRIEND = script_to_address(b"\x00\x14" + bytes(20), Network.REGTEST)
 FEE = ("--fee", "2sat/vB")
@@ -376,7 +382,65 @@ def test_a_second_client_keeps_a_link_that_was_refused_on_chain_from_the_channel
     assert (pay(second(), link, "--key", "k").get("via"), sent(first)) == (None, (0, 0))
 
 
-def test_no_way_is_chosen_while_no_member_answers(purse, monkeypatch):
+def test_a_sole_client_needs_no_answer_of_the_members(purse, monkeypatch):
+    monkeypatch.setattr("cluster.signer.node.dry_runs.DryRunHandler._recall", busy)
+    assert pay(purse, link_for(purse, SMALL)).get("via") == "channel"
+    lose_routes(monkeypatch)
+    assert (pay(purse, link_for(purse, SMALL, address=FRIEND))["outcome"], sent(purse)) == (
+        "paid",
+        (1, SMALL),
+    )
+
+
+@pytest.mark.parametrize("limited", ["coordinator", "members"])
+def test_questions_have_a_limit_apart_from_dry_runs(office, limited, monkeypatch):
+    purse, cluster = office[0], office[0].cluster
+    members = [cluster.node(name).signing.tickets for name in cluster.node_names]
+    for store in members if limited == "members" else [cluster.coordinator.signing.jobs]:
+        monkeypatch.setattr(store, "quota", Quota(failed=1))
+    invoice = read_invoice(invoice_in(link_for(purse, SMALL)))
+    with purse.opened() as (client, wallet):
+        command = PaymentCommand(wallet, lambda: client)
+        assert [ask_members(command, invoice).is_unknown for _ in range(17)] == [False] * 16 + [True]
+    assert "approve" in json.dumps(pay(purse, MINER, "2000sat", *FEE, "--dry-run", "--note", "bill:"))
+
+
+def test_a_note_that_looks_like_a_question_stays_text(purse):
+    paid = pay(purse, link_for(purse, SMALL), "--note", "bill:2024")
+    assert (paid["outcome"], paid["payment"]["note"]) == ("paid", "bill:2024")
+
+
+def pay_on_screen(purse, to):
+    with purse.opened() as (client, own), wallet_beside(own, "vault") as wallet:
+        wallet.sync()
+        drafts = DeviceInstructions()
+        drafted = drafts.draft_payment(wallet, HERE, DraftTransfer((Payee(to, ASKED),)))
+        return drafts.confirm(wallet, HERE, drafted.token, client)
+
+
+@pytest.mark.parametrize("half", ["invoice", "offer"])
+def test_no_screen_turns_to_the_address_of_a_refused_link(purse, shop, half):
+    link = link_for(purse, ASKED, f"lno={shop.offer()}" if half == "offer" else "")
+    refuse(purse, link)
+    with pytest.raises(Refused, match="no other way"):
+        pay_on_screen(purse, link)
+    assert pay_on_screen(purse, MINER).payment
+
+
+def test_no_screen_of_a_second_client_offers_another_way_after_a_refusal(office, monkeypatch):
+    first, second = office
+    refuse(first, link := link_for(first, ASKED))
+    laptop = second()
+    laptop("balance")
+    lose_routes(monkeypatch)
+    assert pay(laptop, invoice_in(link), "--via", "channel", "--dry-run")["error"]["code"] == "refused-before"
+    with pytest.raises(Refused, match="no other way"):
+        pay_on_screen(laptop, link)
+
+
+def test_a_restored_client_chooses_no_way_while_no_member_answers(purse, monkeypatch):
+    with purse.opened() as (_, wallet):
+        record_missed(wallet.ledger, LostRequests((), (), (), NodeAnswer.QUARANTINED, wallet.ledger.now_ms()))
     link = link_for(purse, SMALL)
     monkeypatch.setattr("cluster.signer.node.dry_runs.DryRunHandler._recall", busy)
     assert (refusal(pay(purse, link)), sent(purse)) == (("bill-unchecked", None), (0, 0))
@@ -387,7 +451,8 @@ def busy(_handler, _wallet, _body, client, *_):
     return DryRunReply(client, Decision.WAIT, (), again=False)
 
 
-def test_members_that_judge_the_question_as_a_dry_run_count_as_answering(purse, monkeypatch):
+def test_members_that_judge_the_question_as_a_dry_run_count_as_answering(office, monkeypatch):
+    purse = office[0]
     monkeypatch.setattr("cluster.signer.node.dry_runs.asked_script", lambda _: None)
     assert pay(purse, link_for(purse, SMALL))["via"] == "channel"
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 
 from assent._client.payments.all_wallets import all_wallets
-from assent._client.payments.bills import Earlier, Match, earlier_payment
+from assent._client.payments.bills import Earlier, Match, earlier_payment, refused_payment
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.errors import refused_before
 from assent._client.payments.following import synced_earlier, wallet_beside
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.other_clients import (
@@ -15,11 +16,14 @@ from assent._client.payments.other_clients import (
     look_at_other_clients,
     spends_elsewhere,
 )
-from assent._client.payments.remembered import check_with_members
+from assent._client.payments.remembered import ask_members, check_with_members, may_lack_payments
+from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, ClusterError, UsageError
 from cluster.protocol.records.payments import PaymentKind
 
-__all__ = ["check_address_half", "check_before_queueing", "check_invoice_half"]
+__all__ = ["check_address_half", "check_before_queueing", "check_invoice_half", "check_keeps_way"]
+
+_ONLY_ADDRESS = "this would pay the link's address"
 
 
 def check_address_half(command: PaymentCommand, order: Order) -> None:
@@ -35,14 +39,35 @@ def check_address_half(command: PaymentCommand, order: Order) -> None:
     _check_transactions(command, half, _shared_wallets(command) or [command.wallet.known.wallet.charter.name])
 
 
-def check_invoice_half(command: PaymentCommand, order: Order) -> None:
-    """Before the address of one link is paid, raise if its invoice may be paid. Do not hold the client's lock."""
+def check_invoice_half(command: PaymentCommand, order: Order, *, keeps_way: bool = False) -> None:
+    """Before the address of one link is paid, raise if its invoice may be paid. Do not hold the client's lock.
+
+    `keeps_way` applies the rule of `check_keeps_way` to the refusals that the members remember.
+    """
     if len(order.links) != 1 or _decides(synced_earlier(command.wallet, order)):
         return
     invoice = order.links[0].invoice
     half = Order(PaymentKind.INVOICE, reference=invoice.payment_hash, key=order.key)
     _check_transactions(command, half, _shared_wallets(command))
-    check_with_members(command, invoice)
+    known = ask_members(command, invoice)
+    check_with_members(command, invoice, known)
+    if keeps_way and _takes_address_unasked(order):
+        known.check_not_refused(_ONLY_ADDRESS)
+
+
+def check_keeps_way(wallet: SyncedWallet, order: Order) -> None:
+    """Raise Refused if a device would pay the address of a link that was refused over Lightning."""
+    if not _takes_address_unasked(order):
+        return
+    with all_wallets(wallet.ledger) as wallets:
+        refused = None if _decides(earlier_payment(wallets, order)) else refused_payment(wallets, order)
+    if refused is not None and refused.payment.record.kind is PaymentKind.INVOICE:
+        raise refused_before(refused.payment, _ONLY_ADDRESS)
+
+
+def _takes_address_unasked(order: Order) -> bool:
+    is_link = len(order.outputs) == 1 and bool(order.links or order.source)
+    return is_link and order.kind is PaymentKind.PAY and not order.fee.rate_kvb
 
 
 def check_before_queueing(command: PaymentCommand, order: Order) -> None:
@@ -66,9 +91,7 @@ def _decides(earlier: Earlier | None) -> bool:
 
 def _shared_wallets(command: PaymentCommand) -> list[str]:
     ledger = command.wallet.ledger
-    is_shared = ledger.party is not None and ledger.party.need_roster().has_had_several_clients
-    book = ledger.client_wallets()
-    return list(book.wallets) if is_shared or book.has_forgotten else []
+    return list(ledger.client_wallets().wallets) if may_lack_payments(ledger) else []
 
 
 def _check_transactions(command: PaymentCommand, half: Order, names: list[str]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.bills import payments_of_invoice
 from assent._client.payments.command import PaymentCommand
@@ -11,6 +12,7 @@ from assent._client.payments.errors import perhaps_paid
 from assent._client.records import wallet_of
 from assent._client.signing.forecasts import Forecast, forecast
 from assent._client.state import KnownWallet
+from cluster.errors import Refused
 from cluster.protocol.requests import bill_questions as codes
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.report_codes import people_in
@@ -19,12 +21,12 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from policy.judging.channel_tags import INVOICE_TWICE, PAYMENT_EXPIRY
 from taproot import Invoice
 
-__all__ = ["Remembered", "ask_members", "check_with_members"]
+__all__ = ["Remembered", "ask_members", "check_with_members", "may_lack_payments"]
 
 
 @dataclass(slots=True)
 class Remembered:
-    """The members' answers. `is_unknown` means that in some wallet none with complete records has answered."""
+    """The members' answers. `is_unknown` means that neither they nor this client's records can be relied on."""
 
     answers: list[Forecast] = field(default_factory=list)
     is_unknown: bool = False
@@ -44,6 +46,19 @@ class Remembered:
         """True if a person refused to pay the amount to the link's address."""
         return bool(self.saying(codes.ADDRESS_REFUSED))
 
+    def check_not_refused(self, obstacle: str) -> None:
+        """Raise Refused if the bill was refused over Lightning, where it cannot go now because of `obstacle`."""
+        if self.is_invoice_refused:
+            text = f"{obstacle}; the nodes remember a refusal of this bill, so no other way is tried"
+            raise Refused(text, code="refused-before")
+
+
+def may_lack_payments(ledger: Ledger) -> bool:
+    """Return True if there has been another client, or this one is known to have been recovered or restored."""
+    is_shared = ledger.party is not None and ledger.party.need_roster().has_had_several_clients
+    book = ledger.client_wallets()
+    return is_shared or book.has_forgotten or bool(book.behind)
+
 
 def ask_members(command: PaymentCommand, invoice: Invoice, script: bytes = b"") -> Remembered:
     """Ask about an invoice, and about the `script` of its link's address. Do not hold the client's lock."""
@@ -60,6 +75,7 @@ def ask_members(command: PaymentCommand, invoice: Invoice, script: bytes = b"") 
         known.answers += answers
         known.is_unknown |= not any(map(_remembers, answers))
         known.may_be_forgotten |= _may_be_forgotten(subject, answers)
+    known.is_unknown &= known.may_be_forgotten or may_lack_payments(command.wallet.ledger)
     return known
 
 

@@ -19,6 +19,10 @@ OPEN_OTHER = "bill-open-other"
 FORGOTTEN = "bill-forgotten"
 """The invoice is older than the member's restore from a backup."""
 
+QUESTIONS_PER_DRY_RUN = 16
+"""A client has a separate hourly limit of questions, this many times that of dry runs, which can be far larger."""
+
+_MAX_ORDER_BYTES = 16 * 1024
 _NOTE = re.compile(r"bill:((?:[0-9a-f]{2})*)")
 
 
@@ -29,5 +33,5 @@ def bill_question(invoice: str, script: bytes) -> Request:
 
 def asked_script(body: Request) -> bytes | None:
     """Return the script in a question about a bill, or None for any other dry run."""
-    match = _NOTE.fullmatch(body.note) if is_order(body.psbt) else None
+    match = _NOTE.fullmatch(body.note) if is_order(body.psbt) and len(body.psbt) <= _MAX_ORDER_BYTES else None
     return None if match is None else bytes.fromhex(match[1])

@@ -2,7 +2,7 @@
 
 A node whose policy has tripwires (rules that freeze the wallet or alert the owner) answers no dry runs at all.
 Otherwise a client could use dry runs to find the tripwires without triggering them. A question about a bill
-evaluates no policy, so it is always answered, and uses up none of the client's dry runs.
+evaluates no policy, so it is answered despite tripwires, within a limit of its own.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.bill_questions import FORGOTTEN, asked_script
+from cluster.protocol.requests.bill_questions import FORGOTTEN, QUESTIONS_PER_DRY_RUN, asked_script
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.report_codes import output_code, outputs_in, people_in, person_code
 from cluster.protocol.requests.subject import Subject, describe
@@ -43,6 +43,7 @@ class DryRunHandler:
         self._roster, self._me, self._judge = roster, me, judge
         self._wallets, self._tickets, self._heads = wallets, tickets, heads
         self._tries = QueryLimit(tickets)
+        self._questions = QueryLimit(tickets, QUESTIONS_PER_DRY_RUN)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Reply to a relayed dry run with the decision that a real request would get."""
@@ -67,6 +68,8 @@ class DryRunHandler:
         turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, reply)
 
     def _recall(self, wallet: Wallet, body: Request, client: bytes, script: bytes, turn: Turn) -> DryRunReply:
+        if not self._questions.try_acquire(client, turn.now.wall_ms):
+            return DryRunReply(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
         try:
             subject = describe(wallet, body, client)
         except BadRequest as bad:

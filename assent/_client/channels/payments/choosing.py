@@ -75,7 +75,7 @@ def quote(command: PaymentCommand, order: Order) -> ChannelQuote:
         if (repeated := repeated_payment(wallets, order)) is not None:
             command.payment_id = repeated.payment.id
         check_unpaid(wallets, order)
-    with guarding_fallback(command, order):
+    with guarding_fallback(command, order, is_quote=True):
         return _quote(command.unlock(), command.wallet.known.wallet, order)
 
 

@@ -11,9 +11,9 @@ from assent._client.payments.bills import Earlier
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.errors import refused_before
 from assent._client.payments.order import Order
-from assent._client.payments.remembered import Remembered, check_with_members
+from assent._client.payments.remembered import Remembered, ask_members, check_with_members, may_lack_payments
 from assent._client.state import SyncedWallet
-from cluster.errors import ClusterError, NoQuorum, Refused
+from cluster.errors import ClusterError, NoQuorum
 from taproot import Invoice
 
 __all__ = ["check_may_turn", "guarding_fallback", "refusal_of"]
@@ -28,6 +28,7 @@ _SUGGEST_ANOTHER_WAY = (_ALSO_IF_PAID - {"invoice-expired"}) | {
     "channel-members-asleep",
     "channel-refused",
     "no-invoice",
+    "offer-failed",
 }
 """The errors after which a front end offers a swap or a link's address."""
 
@@ -45,9 +46,7 @@ def check_may_turn(
     if not (known.is_invoice_refused or known.is_unknown):
         return
     check_with_members(command, invoice, known)
-    if known.is_invoice_refused:
-        text = f"{obstacle}; the nodes remember a refusal of this bill, so no other way is tried"
-        raise Refused(text, code="refused-before")
+    known.check_not_refused(obstacle)
     error = NoQuorum(
         f"{obstacle}; no channel member can say now whether this bill was refused or paid elsewhere; "
         f"repeat the command once they are online, or choose the way with {option}",
@@ -58,14 +57,26 @@ def check_may_turn(
 
 
 @contextmanager
-def guarding_fallback(command: PaymentCommand, order: Order) -> Iterator[None]:
-    """Raise `perhaps-paid` or `refused-before`, if one applies, in place of an error that suggests another way."""
+def guarding_fallback(command: PaymentCommand, order: Order, *, is_quote: bool = False) -> Iterator[None]:
+    """Raise `perhaps-paid` or `refused-before`, if one applies, in place of an error that suggests another way.
+
+    A screen offers another way after any error of a quote, except an expiry.
+    """
     try:
         yield
     except ClusterError as error:
-        if error.code in _ALSO_IF_PAID and order.invoice and not (order.source_name or command.is_stored):
-            check_with_members(command, order.invoice)
-        refused = refusal_of(command.wallet, order) if error.code in _SUGGEST_ANOTHER_WAY else None
-        if refused is None or refused.payment.id == command.payment_id:
+        suggests = error.code in _SUGGEST_ANOTHER_WAY or (is_quote and error.code != "invoice-expired")
+        known = Remembered()
+        is_new = not (order.source_name or command.is_stored)
+        may_be_elsewhere = suggests and not command.payment_id and may_lack_payments(command.wallet.ledger)
+        if (may_be_elsewhere or error.code in _ALSO_IF_PAID) and order.invoice and is_new:
+            known = ask_members(command, order.invoice)
+            check_with_members(command, order.invoice, known)
+        if not suggests:
             raise
-        raise refused_before(refused.payment, str(error)) from None
+        refused = refusal_of(command.wallet, order)
+        if refused is not None and refused.payment.id != command.payment_id:
+            raise refused_before(refused.payment, str(error)) from None
+        if not command.payment_id:
+            known.check_not_refused(str(error))
+        raise
