@@ -50,6 +50,8 @@ def _payouts(random):
 def _proposal(random):
     yield "propose", {"what": random.choice(["payee", "policy"]), "node": random.choice(_NODES)}
     yield "wait", {"hours": random.choice([1, 46, 46])}
+    if random.random() < 0.5:
+        yield "stop", {"machines": tuple(random.sample(_NODES, random.randint(1, 3)))}
     if random.random() < 0.85:
         yield "cancel_proposal", {}
     yield "wait", {"hours": random.choice([3, 49])}

@@ -33,6 +33,31 @@ EXPECTED = {
 }
 """The situations that a run must reach."""
 
+FAULTS = {
+    "a restored client trusts its queue": (
+        "1: .* can be paid twice",
+        135,
+        {"assent._client.payment_state.missed.MissedSpends._records": lambda *_: []},
+    ),
+    "a returning node does not catch up": (
+        "6: .* adopts what was cancelled",
+        7,
+        {"cluster.signer.peers.catch_up.CatchUp.may_ripen": lambda *_: True},
+    ),
+    "a refused link turns to its address": (
+        "6: .* was refused, and is paid",
+        20,
+        {
+            "assent._client.payment_state.refusals.was_refused": lambda payment: False,
+            "assent._client.payments.remembered.Remembered.is_invoice_refused": False,
+        },
+    ),
+}
+"""For each planted fault: the failure that it causes, a history that finds it, and its patches.
+
+The search starts at that history to save time, and goes on if the steps are drawn differently.
+"""
+
 
 @pytest.fixture(scope="module")
 def start(tmp_path_factory):
@@ -44,3 +69,20 @@ def start(tmp_path_factory):
 def test_the_promises_hold(start, capsys):
     reached = start.run_many(capsys, range(FIRST, FIRST + HISTORIES))
     assert HISTORIES < 20 or EXPECTED - reached == set()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [60])
+def test_the_histories_that_once_failed(start, capsys, seed):
+    start.run(capsys, seed)
+
+
+@pytest.mark.slow
+@pytest.mark.patient
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):
+    failure, first, patches = FAULTS[fault]
+    for target, value in patches.items():
+        monkeypatch.setattr(target, value)
+    with pytest.raises(AssertionError, match=f"^{failure}"):
+        start.run_many(capsys, range(first, first + 500))
