@@ -50,6 +50,7 @@ class CompanyHistory(WalletsHistory):
         self._errors, self._used, self._off = {}, set(), []
         self._copied, self._copy, self._since_copy, self._forgotten = None, None, set(), set()
         self._alone_ms, self._is_resumed = Counter(), False
+        self._only_at_coordinator = []
 
     # The clients.
 
@@ -224,6 +225,8 @@ class CompanyHistory(WalletsHistory):
             except ValueError:  # it has ended
                 return False
             cluster.run(ms=500)
+        if not yes and set(proposal.nodes).isdisjoint(cluster.nodes_on):
+            self._only_at_coordinator.append(proposal)
         return True
 
     # The machines.
@@ -261,6 +264,7 @@ class CompanyHistory(WalletsHistory):
 
     def back_up(self, machine="client"):
         self._copied, self._since_copy = machine, set()
+        self._only_at_coordinator.clear()
         if machine in CLIENTS:
             self.client.back_up(machine)
         else:
@@ -277,6 +281,8 @@ class CompanyHistory(WalletsHistory):
             self._errors.clear()
             return
         self.oracle.frozen = {frozen for frozen in self.oracle.frozen if frozen[0] != name}
+        for proposal in self._only_at_coordinator if name == HOST else ():
+            proposal.barred.clear()  # its author was told that no node has confirmed the cancellation
         self._off = [other for other in self._off if other != name]
         self.cluster.restore(name, self._copy)
         self.cluster.run(ms=12_000)
