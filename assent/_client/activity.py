@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 import os
+import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from assent.events import Event, Level
-from cluster.devices.activity import ActivitySearch, ListedRequest, read_activity
+from cluster.devices.activity import ActivitySearch, ListedRequest, OwnRequestSearch, read_activity
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.clock import system_clock
 from cluster.protocol.messages.activity import ActivityEntry
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "OtherClientsUnknown",
+    "TimedQuestion",
     "WalletActivity",
     "fetch_activity",
     "fetch_own_requests",
@@ -67,6 +70,13 @@ class WalletActivity:
     silent: tuple[str, ...] = ()
 
 
+@dataclass(slots=True)
+class TimedQuestion:
+    """Gives each try at a client's own requests one deadline, and keeps an `unfinished` download for the next."""
+
+    unfinished: OwnRequestSearch | None = None
+
+
 def fetch_activity(
     client: ClientSession,
     wallet: Wallet,
@@ -101,26 +111,35 @@ def fetch_activity(
 
 
 def fetch_own_requests(
-    client: ClientSession, wallet: Wallet, is_lost: Callable[[bytes], bool]
+    client: ClientSession,
+    wallet: Wallet,
+    is_lost: Callable[[bytes], bool],
+    timed: TimedQuestion | None = None,
 ) -> WalletActivity:
     """Return the verified on-chain requests that the coordinators list as this client's, if their ids are `is_lost`.
 
-    A coordinator of release 14 is not asked, and does not count as silent.
+    A coordinator of release 14 is not asked, and does not count as silent. If pages are still arriving at the
+    deadline of a `timed` question, every coordinator counts as silent, since the unfinished list may be the true one.
     """
     roster, search = client.party.need_roster(), None
+    earlier = None if timed is None else timed.unfinished
+    is_unfinished = earlier is not None
     with suppress(AuthenticationError, PeerError), client.line() as connection:
         search, step = connection.client.look_for_own_requests(
-            wallet.wallet_id, is_lost, system_clock(), os.urandom(32)
+            wallet.wallet_id, is_lost, system_clock(), os.urandom(32), earlier
         )
         connection.send(step)
-        _wait(connection, search)
+        deadline = math.inf if timed is None else time.monotonic() + _WAIT_S
+        is_unfinished = not _wait(connection, search, deadline=deadline)
     if search is None:
         return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
+    if timed is not None:
+        timed.unfinished = search if is_unfinished else None
     requests = verified(search.entries, wallet, roster, search.seen_ms)
     return WalletActivity(
         tuple(request for request in requests if not is_order(request.subject.psbt)),
-        bool(search.complete),
-        _silent(roster, search.complete | search.too_old),
+        bool(search.complete) and not is_unfinished,
+        _silent(roster, () if is_unfinished else search.complete | search.too_old),
     )
 
 
@@ -147,17 +166,27 @@ def _silent(roster: Roster, answered: Collection[bytes]) -> tuple[str, ...]:
     return tuple(entry.name for entry in roster.coordinators if entry.identity not in answered)
 
 
-def _wait(connection: ClientConnection, search: ActivitySearch, *, is_urgent: bool = False) -> None:
-    """Wait for every coordinator, for as long as pages keep arriving."""
+def _wait(
+    connection: ClientConnection,
+    search: ActivitySearch,
+    *,
+    is_urgent: bool = False,
+    deadline: float = math.inf,
+) -> bool:
+    """Wait for every coordinator, for as long as pages keep arriving. Return False if they still do at `deadline`."""
     if is_urgent:
-        connection.wait(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
-        return
+        return connection.wait(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
 
-    def while_pages_arrive(is_over: Callable[[], bool], wait_s: float) -> None:
+    def while_pages_arrive(is_over: Callable[[], bool], wait_s: float) -> bool:
         pages = search.pages
         while not connection.wait(is_over, wait_s) and search.pages > pages:
+            if time.monotonic() >= deadline:
+                return False
             pages = search.pages
+        return True
 
-    while_pages_arrive(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
+    if not while_pages_arrive(lambda: bool(search.complete) or not search.awaited, _WAIT_S):
+        return False
     if search.complete and search.awaited:
-        while_pages_arrive(lambda: not search.awaited, _OTHERS_WAIT_S)
+        return while_pages_arrive(lambda: not search.awaited, _OTHERS_WAIT_S)
+    return True

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from assent._client.activity import WalletActivity, fetch_own_requests, scanned_wallet, verified
+from assent._client.activity import (
+    TimedQuestion,
+    WalletActivity,
+    fetch_own_requests,
+    scanned_wallet,
+    verified,
+)
 from assent._client.node_activity import NodeAnswer, ask_own_node
 from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.session import ClientSession
@@ -26,7 +32,9 @@ class LostRequests:
     """When the node's quarantine began, or 0."""
 
 
-def find_lost_requests(client: ClientSession | None, wallet: SyncedWallet) -> LostRequests:
+def find_lost_requests(
+    client: ClientSession | None, wallet: SyncedWallet, timed: TimedQuestion | None = None
+) -> LostRequests:
     """Ask the node beside the client and, if `client` is given, every coordinator. A silent one raises nothing.
 
     The requests that can still be mined are stored, so that their coins are avoided and the signed ones are listed.
@@ -40,7 +48,7 @@ def find_lost_requests(client: ClientSession | None, wallet: SyncedWallet) -> Lo
 
     listed = WalletActivity((), is_complete=False, silent=tuple(entry.name for entry in roster.coordinators))
     if client is not None:
-        listed = fetch_own_requests(client, scanned, is_lost)
+        listed = fetch_own_requests(client, scanned, is_lost, timed)
     node = ask_own_node(party, ledger.wallet_id, lambda request_id, _: is_lost(request_id), own=True)
     requests = [*listed.requests, *verified(node.entries, scanned, roster, node.seen_ms)]
     requests.sort(key=lambda request: request.transaction is not None)  # the last one of each id counts

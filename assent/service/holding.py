@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from assent._client.activity import TimedQuestion
 from assent._client.held_programs import Hold, HoldReason, hold_of
 from assent._client.hold.review import held_payments
 from assent._client.payment_state.loop_outs import open_loops
@@ -34,6 +35,7 @@ class HoldWatch:
         self._client = client
         self._wallet = wallet
         self._retry = Retry(_LONGEST_RETRY_S)
+        self._question = TimedQuestion()
         self._hold: Hold | None = None
         self._is_blocked = False
         self._is_node_sure = False
@@ -56,7 +58,9 @@ class HoldWatch:
             return False
         awaits_node = time.monotonic() < self._node_awaited_until
         client = None if ledger.has_asked else self._client
-        self._is_node_sure = ask_for_missed(client, self._wallet, awaits_node=awaits_node)
+        self._is_node_sure = ask_for_missed(
+            client, self._wallet, awaits_node=awaits_node, timed=self._question
+        )
         self._retry.postpone()
         self._has_tried = self._is_node_sure or not awaits_node
         self._is_blocked = not (ledger.has_asked or awaits_node) and ledger.index.queue.has_waiting()

@@ -119,6 +119,14 @@ class OwnRequestSearch(ActivitySearch):
         self._is_lost = is_lost
         self.seen_ms: dict[bytes, int] = {}
 
+    def continue_from(self, earlier: OwnRequestSearch) -> None:
+        """Take over the pages of an interrupted download, which still count towards `MAX_PAGES`."""
+        self._cursors = {key: [*ids] for key, ids in earlier._cursors.items() if key in self._cursors}
+        self.entries = earlier.entries.copy()
+        self.seen_ms = earlier.seen_ms.copy()
+        self.complete = earlier.complete.copy()
+        self.too_old = earlier.too_old.copy()
+
     def _query(self, after: bytes) -> ActivityQuery:
         return QUERY_OWN.put(ActivityQuery(after), True, [self.least_revision])
 

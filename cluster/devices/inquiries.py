@@ -74,11 +74,18 @@ class InquiringDevice(Device):
         return search, self._said(turn)
 
     def look_for_own_requests(
-        self, wallet_id: bytes, is_lost: Callable[[bytes], bool], now: Now, entropy: bytes
+        self,
+        wallet_id: bytes,
+        is_lost: Callable[[bytes], bool],
+        now: Now,
+        entropy: bytes,
+        earlier: OwnRequestSearch | None = None,
     ) -> tuple[OwnRequestSearch, Step]:
         """Ask every coordinator for this client's requests. The returned search collects those that are lost."""
         turn = self._turn(now, entropy)
         search = OwnRequestSearch(wallet_id, turn.random(), self._turning.all, is_lost)
+        if earlier is not None:
+            search.continue_from(earlier)
         self._begin(search, turn)
         return search, self._said(turn)
 

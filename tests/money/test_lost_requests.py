@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from types import SimpleNamespace
+
 import pytest
 from worlds.btcd import MINER
 from worlds.two_offices import Offices
 
 from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
+from assent.service.holding import HoldWatch
 from cluster.admin.node_queries import NodeQueries
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.heads import QuarantineRecord
@@ -57,3 +61,26 @@ def test_the_node_reports_its_quarantine_even_if_it_cannot_list(alone, monkeypat
     with alone.home.running():
         result = lost(alone)
     assert (result.node, result.quarantined_ms) == (NodeAnswer.QUARANTINED, 1_234)
+
+
+@pytest.mark.parametrize("page_ms", [{"coord": 2_500, "relay": 60_000}, {"coord": 450, "relay": 5}])
+def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypatch, page_ms):
+    world = alone.world
+    for sats in range(1_000, 1_010):
+        alone.signed(0, sats, by="client")
+    clock = SimpleNamespace(monotonic=lambda: world.now.monotonic_ms / 1000)
+    for module in ("_client.activity", "service.holding", "service.retrying"):
+        monkeypatch.setattr(f"assent.{module}.time", clock, raising=False)
+    monkeypatch.setattr("cluster.coordinator.activity.OWN_ENTRIES", 1)
+    monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
+    monkeypatch.setattr("assent.service.holding._LONGEST_RETRY_S", 0)
+    world.hook = lambda e: [replace(e, delay_ms=page_ms[e.sender]) if e.addressee == "client" else e]
+    with alone.opened() as (client, wallet):
+        watch, answers = HoldWatch(client, wallet), []
+        while not wallet.ledger.has_asked and len(answers) < 16:
+            started_ms = world.now.monotonic_ms
+            assert watch.ask(wallet.ledger.state())
+            assert world.now.monotonic_ms - started_ms <= 4_500  # a simulated wait lasts until the next event
+            answers.append(wallet.ledger.has_asked)
+        assert (answers[0], answers[-1]) == (False, True)
+        assert len(wallet.ledger.index.listed.load()) == 10

@@ -117,7 +117,9 @@ class Setting:
         )
         patch.setattr(
             "assent._client.lost_requests.fetch_own_requests",
-            lambda client, _, is_lost: client.coordinator.own_requests(client.party.part.identity, is_lost),
+            lambda client, _, is_lost, _timed: client.coordinator.own_requests(
+                client.party.part.identity, is_lost
+            ),
         )
         if not is_real:
             self._simplify(patch)

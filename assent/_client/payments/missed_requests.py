@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._client.activity import TimedQuestion
 from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.missed import MissedSpends
@@ -14,7 +15,13 @@ from taproot import CHANGE
 __all__ = ["ask_for_missed", "record_missed"]
 
 
-def ask_for_missed(client: ClientSession | None, wallet: SyncedWallet, *, awaits_node: bool = False) -> bool:
+def ask_for_missed(
+    client: ClientSession | None,
+    wallet: SyncedWallet,
+    *,
+    awaits_node: bool = False,
+    timed: TimedQuestion | None = None,
+) -> bool:
     """Ask, and hold the client if it has missed anything. Return False if asking the node again may tell more.
 
     Without `client`, only the node is asked. `ledger.has_asked` is set once a coordinator has answered and, with
@@ -28,7 +35,7 @@ def ask_for_missed(client: ClientSession | None, wallet: SyncedWallet, *, awaits
     ):
         ledger.has_asked = True
         return True
-    lost = find_lost_requests(client, wallet)
+    lost = find_lost_requests(client, wallet, timed)
     record_missed(ledger, lost)
     is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
     ledger.has_asked |= bool(lost.answered) and (is_node_sure or not awaits_node)
