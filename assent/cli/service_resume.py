@@ -36,7 +36,7 @@ _WITH_TXID = re.compile(r"(.+)=([0-9a-fA-F]{8,64})")
     "--next-index",
     type=click.IntRange(0, 2**31 - 1),
     metavar="N",
-    help="One more than the highest address index that a program was given, or 0 if none was. Needed without --list.",
+    help="One more than the highest address index that a program was given, or 0 if none was. Needed to end a hold.",
 )
 @click.option("--forget-keys", is_flag=True, help="Confirm that missed keys are forgotten, and ask nothing.")
 @click.option(
@@ -87,14 +87,12 @@ def resume(
     if only_list:
         review = list_hold(call.output.report, client_datadir(call), wallet)
         call.output.give(review, "\n".join(_lines(review)) or f"wallet {review.wallet} is not held")
-    elif next_index is None:
-        raise click.UsageError("Missing option '--next-index'.")
     else:
         given = Decisions(tuple(map(_with_txid, paid)), unpaid, accept_matches, pay_unmatched, again)
         _print(call, _resume(call, wallet, next_index, given, asks=not forget_keys))
 
 
-def _resume(call: Call, wallet: str, next_index: int, given: Decisions, *, asks: bool) -> Resumed:
+def _resume(call: Call, wallet: str, next_index: int | None, given: Decisions, *, asks: bool) -> Resumed:
     def decide(review: HoldReview) -> Decisions:
         for line in _lines(review):
             call.output.talk(line)

@@ -50,7 +50,7 @@ def test_what_the_own_node_signed_is_listed_without_a_key_and_never_sent_unasked
     assert "--ask-coordinators" in pocket.said
     with offices.home.running():
         pocket("history")
-    assert "assent finish" in pocket.said
+    assert "terminal of client client, `assent finish" in pocket.said
     [listed] = pocket("payments")["payments"]
     assert (listed["status"], listed["device"], listed["txid"]) == ("signed", by, tx.txid[::-1].hex())
     assert pocket("payments", listed["id"][:12])["payment"] == listed

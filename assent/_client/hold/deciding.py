@@ -26,6 +26,7 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
 )
+from policy.profile.wording import shown
 
 __all__ = ["Decided", "Decisions"]
 
@@ -61,6 +62,8 @@ class Decided:
         self.paid_invoices: list[Payment] = []
         self.unpaid = [self._take(name) for name in decisions.unpaid]
         for name, digits in decisions.paid:
+            if not digits:
+                self._check_no_bad_txid(name)
             payment = self._take(name)
             if not digits and self._needs_no_spend(payment):
                 self.paid_invoices.append(payment)
@@ -96,6 +99,18 @@ class Decided:
         if payment_id not in self._undecided:
             raise _invalid(f"payment {payment_id.hex()[:12]} {self._why_undecidable(payment_id)}")
         return self._undecided.pop(payment_id)
+
+    def _check_no_bad_txid(self, name: str) -> None:
+        before, _, txid = name.rpartition("=")
+        if before and not self._is_payment(name) and self._is_payment(before):  # a key may contain "="
+            raise _invalid(f"'{shown(txid, 80)}' is not a txid; give 8 to 64 of its first hex digits")
+
+    def _is_payment(self, name: str) -> bool:
+        try:
+            find_named(self._ledger, name)
+        except UsageError:
+            return False
+        return True
 
     def _why_undecidable(self, payment_id: bytes) -> str:
         for held in self._doubts.matches:

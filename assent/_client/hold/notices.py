@@ -35,9 +35,8 @@ class HeldWallet(Struct, frozen=True):
     @property
     def advice(self) -> str:
         """The commands that end the hold."""
-        return (
-            f"run `assent service resume --wallet {self.wallet} --list`, and then with --next-index instead"
-        )
+        then = "without --list" if self.reason is None else "with --next-index instead"
+        return f"run `assent service resume --wallet {self.wallet} --list`, and then {then}"
 
 
 def held_wallets(client: DataDir) -> list[HeldWallet]:

@@ -52,7 +52,7 @@ def resume_programs(
     progress: Progress,
     datadir: DataDir,
     name: str,
-    next_index: int,
+    next_index: int | None,
     confirm: Callable[[], bool],
     decide: Callable[[HoldReview], Decisions] = lambda review: Decisions(),
 ) -> Resumed:
@@ -62,13 +62,19 @@ def resume_programs(
 
     Raises:
         Refused: the owner does not confirm.
-        UsageError: the index is beyond the gap limit, or a decision is invalid.
+        UsageError: the index is beyond the gap limit or is None while programs are held, or a decision is invalid.
         ChainError: an old copy cannot sync, and so cannot list what it has missed.
         StateError: the list changed while the owner was asked.
     """
     with _caught_up(progress, datadir, name) as wallet:
-        _check_index(wallet, next_index)
+        _check_index(wallet, next_index or 0)
         review = review_hold(wallet.ledger)
+        if next_index is None and review.reason is not None:
+            raise UsageError(
+                f"programs are held in wallet {review.wallet}, so give --next-index: one more than the highest "
+                "address index that a program was given, or 0 if none was",
+                code="missing-option",
+            )
         if review.payments or review.reason not in (None, HoldReason.NO_HISTORY):
             wallet.online()
         decisions = decide(review)
@@ -80,7 +86,7 @@ def resume_programs(
                     "the list of spends and held payments has changed meanwhile; run this command again",
                     code="concurrent-payment",
                 )
-            return _store(wallet, next_index, Decided(wallet.ledger, decisions))
+            return _store(wallet, next_index or 0, Decided(wallet.ledger, decisions))
 
 
 @contextmanager

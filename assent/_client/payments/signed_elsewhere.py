@@ -52,9 +52,11 @@ def info_elsewhere(wallet: SyncedWallet, spend: ListedSpend) -> PaymentInfo:
     payment = Payment(record, attempts=(Attempt(attempt, raw=spend.raw),))
     graph = TxGraph(wallet.book.height, False, {spend.txid: Tx(frozenset(spend.inputs), None)}, frozenset())
     info = payment_info(wallet, PaymentState({payment.id: payment}, graph, wallet.ledger.now_ms()), payment)
+    party = wallet.ledger.party
+    where = "any client" if party is None else f"client {party.need_roster().name_of(party.part.identity)}"
     explanation = (
         f"client {spend.client} had it signed, and may have broadcast or withdrawn it; it can be mined, so do not "
-        f"pay it again; at the client's terminal, `assent finish {payment.short_id}` broadcasts it and "
+        f"pay it again; in a terminal of {where}, `assent finish {payment.short_id}` broadcasts it and "
         f"`assent cancel {payment.short_id}` cancels it"
     )
     return structs.replace(info, explanation=explanation)
