@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.addresses.addresses import process_address
+from assent._client.addresses.addresses import NewAddress, process_address
 from assent._client.members.boards import known_board
 from assent.ui.node_seat import NodeSeat
 from assent.ui.own_service import OwnService
@@ -17,7 +17,14 @@ from cluster.errors import ClusterError
 from cluster.features.phone.device.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
+from cluster.protocol.requests.wallet_payloads import (
+    OLD_COPY,
+    AddressTaken,
+    GetToken,
+    LabelAddress,
+    TakeAddress,
+    Token,
+)
 
 __all__ = ["Addresses"]
 
@@ -33,12 +40,17 @@ class Addresses:
     def new(self, name: str) -> Facts:
         """Hand out a receive address, and return its index. It `is_unsafe` if a stolen node has a share."""
         if isinstance(self.service, OwnService):
-            index = self.service.new_address(name).index
+            taken: NewAddress | AddressTaken = self.service.new_address(name)
         else:
             token = ask(self.service, name, GetToken(), Token).token
-            index = ask(self.service, name, TakeAddress(token), AddressTaken).index
+            taken = ask(self.service, name, TakeAddress(token), AddressTaken)
         theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
-        return {"index": index, "is_reserved": True, "is_unsafe": bool(theft)}
+        return {
+            "index": taken.index,
+            "is_reserved": True,
+            "is_unsafe": bool(theft),
+            "is_old_copy": taken.warning.startswith(OLD_COPY),
+        }
 
     def shown(self, request: GetAddress) -> Facts:
         """Return a receive address with its QR code, as a node's `receive` does."""

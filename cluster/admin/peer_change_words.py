@@ -9,19 +9,24 @@ from cluster.errors import one_line
 from cluster.protocol.messages.states import ChangeState
 from policy.profile.change_rule import ANY_NODE
 
-__all__ = ["cancel_lines"]
+__all__ = ["cancel_lines", "is_cancel_unconfirmed"]
+
+
+def is_cancel_unconfirmed(change: ChangeShown) -> bool:
+    """Return True if this owner or approver has cancelled a change, and its node has not confirmed that."""
+    return change.state == ChangeState.CANCELLED and (change.is_announced or change.heard is False)
 
 
 def cancel_lines(change: ChangeShown) -> Iterator[str]:
-    """Yield why a node's owner cannot cancel a peer's change, or cannot be sure how it stands."""
+    """Yield why the reader cannot cancel another node's change, or cannot be sure how it stands."""
     node = one_line(change.node)
-    if change.cancellers is None:
+    if is_cancel_unconfirmed(change):
+        yield f"you cancelled it, but {node} has not confirmed that yet; it does so once your answer reaches it"
+    elif change.cancellers is None:
         return
-    if not change.is_announced:
+    elif not change.is_announced:
         if change.state != ChangeState.CANCELLED:
             yield f"{node} has not announced it lately, so it may have ended; look on that device"
-    elif change.state == ChangeState.CANCELLED:
-        yield f"you cancelled it, but {node} has not confirmed that yet; it does so once your answer reaches it"
     elif "cancel" not in (change.can or ()):
         yield f"this device cannot cancel it, because the policy of {node} does not allow that"
         yield f"to stop it: cancel it on {one_line(' or '.join(change.cancellers))}"

@@ -10,6 +10,7 @@ from worlds.paper_money import POLICY
 from worlds.phone_app import PhoneApp
 from worlds.seated_phone import SECRET
 
+from assent._client.held_programs import Hold, HoldReason
 from assent._client.price import Price
 from cluster.errors import AuthenticationError, PeerError, Refused
 from cluster.features.pairing.protocol.gateway import DONE
@@ -308,3 +309,10 @@ def test_the_history_calls_a_payment_by_its_payee_or_note_but_not_for_the_termin
     assert [entry["label"] for entry in history if entry["sats"] < 0] == [title]
     listed = app.counter(payloads.GetOverview(payloads.MAX_LISTED), "node0")
     assert {entry.label for entry in listed.history} == {""}
+
+
+def test_a_phone_learns_that_an_address_is_from_an_old_copy(app, monkeypatch):
+    assert not app.act("new-address", wallet="vault")["is_old_copy"]
+    hold = Hold("vault", HoldReason.UNRECORDED_SPEND)
+    monkeypatch.setattr("assent._client.addresses.addresses.hold_of", lambda *_: hold)
+    assert app.act("new-address", wallet="vault")["is_old_copy"]

@@ -107,3 +107,20 @@ def test_a_change_is_approved_only_once_each_of_its_payee_files_is_shown(handler
         at.world.seats["phone"].identity.public
         in at.world.node("home").policies.own.pending[NO_WALLET].agreed
     )
+
+
+def test_an_approver_reads_that_her_cancellation_is_unconfirmed(handler, monkeypatch):
+    at = handler(listing())
+    change = {
+        "kind": "policy-change",
+        "id": "ab" * 32,
+        "node": "home",
+        "state": "cancelled",
+        "is_undelivered": True,
+    }
+    ask, more = at.worker.ask, {"policy_changes": [change], "found": [change]}
+    monkeypatch.setattr(at.worker, "ask", lambda request, **how: ask(request, **how) | more)
+    at.phone.reload()
+    at.phone.reads("You stopped the change, but home has not confirmed")
+    at.phone.press("home wants looser rules")
+    at.phone.sees("You stopped the change")

@@ -25,6 +25,7 @@ from assent.ui.server import DashboardServer, page_files
 from cluster.admin.facts import grant_facts
 from cluster.admin.pending import InvoiceOrdered
 from cluster.admin.replies import GrantLeftHere
+from cluster.errors import Refused
 from lightning.onion.messages import INVOICE_ERROR
 from policy.judging.grants import ANY_COUNT, Grant
 from taproot import OFFER, offers
@@ -60,6 +61,7 @@ def at(purse, handler):
     acts = ("read-payee", "quote-invoice", "pay", "channel-payment", "lightning")
     viewer.worker.acts |= {act: partial(in_turn, real.answer, act) for act in acts}
     viewer.worker.acts |= {"channels": channels.channels(channels.OPEN), "holdings": reports.holdings()}
+    viewer.worker.acts["draft"] = lambda **_: {}
     viewer.phone.reload()
     viewer.phone.reads("Can send")
     viewer.phone.press("Send")
@@ -216,3 +218,13 @@ def test_the_dashboard_pays_both_and_names_them_in_its_history(
         page.reads("the issuer of this offer signed")
         look(page, "offer-entry")
         assert in_turn(times_paid, purse) == (0, 2)
+
+
+def test_the_quote_of_a_refused_offer_does_not_offer_the_links_address(at, shop):
+    def draft(**_):
+        raise Refused("no other way is tried", code="refused-before")
+
+    at.worker.acts["draft"] = draft
+    enters(at.phone, link_of(shop.offer()))
+    at.phone.at("pay-invoice")
+    assert "Pay the Bitcoin address instead" not in at.phone.text

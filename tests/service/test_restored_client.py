@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from ui.test_acts import Page
 from worlds.homely import PASS
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, script_of, submission
@@ -368,3 +369,25 @@ def test_a_repeated_decision_names_its_one_fault(restored):
     assert "named twice;" in restored.resume("--paid", "w1", "--paid", "w1", fails=2)["error"]["text"]
     restored.resume("--paid", "w1")
     assert "not held, but confirmed" in restored.resume("--paid", "w1", fails=2)["error"]["text"]
+
+
+def test_the_dashboard_warns_of_an_old_copys_address(restored):
+    page = Page(restored.datadir)
+    assert page("new-address", wallet="vault")["is_old_copy"]
+    restored.resume()
+    assert not page("new-address", wallet="vault")["is_old_copy"]
+
+
+def test_a_bad_txid_is_not_blamed_on_the_id(restored):
+    for txid in ("zz", "abc", ""):
+        assert f"'{txid}' is not a txid" in restored.resume("--paid", f"w1={txid}", fails=2)["error"]["text"]
+    assert restored.resume("--paid", "w9=zz", fails=2)["error"]["code"] == "unknown-payment"
+
+
+def test_only_ending_a_hold_needs_the_next_index(restored):
+    decide = ("service", "resume", "--forget-keys", "--paid", "w1")
+    assert "--next-index" in restored(*decide, fails=2)["error"]["text"]
+    assert restored.held() == [("unrecorded-spend", 1)]
+    restored.resume("--next-index", "7")
+    assert "--next-index" not in held_wallets(restored.datadir)[0].advice
+    assert (restored(*decide)["next_index"], restored.held()) == (7, [])

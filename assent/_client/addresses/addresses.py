@@ -32,6 +32,7 @@ from cluster.protocol.messages.tails import ADDRESS_TOKEN, TAIL_REVISION, TOKEN_
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.requests.wallet_payloads import OLD_COPY
 from taproot import RECEIVE, PublicWallet, WalletPath
 
 __all__ = [
@@ -337,7 +338,7 @@ def _old_copy_warning(party: Party, entry: Proposed) -> str:
     if hold is None or hold.reason is HoldReason.NO_HISTORY:
         return ""
     return (
-        "the client seems to be an old copy, and may have given this address to somebody else; "
+        f"{OLD_COPY}, and may have given this address to somebody else; "
         "run `assent service resume` there, and take another"
     )
 

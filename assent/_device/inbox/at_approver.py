@@ -15,6 +15,7 @@ from assent._device.inbox.found import Found, found_proposal, id_digits, no_open
 from assent._device.members.voters import ApproverVoter
 from assent.events import Progress
 from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.peer_change_words import is_cancel_unconfirmed
 from cluster.admin.pending import ChangeShown, PayeeProposed
 from cluster.devices.person_changes import ChangeView
 from cluster.devices.person_requests import RequestView
@@ -59,6 +60,8 @@ def inbox_at_approver(connection: PersonConnection, progress: Progress) -> Appro
     for proposal in changes.changes:
         if proposal.can:
             (pending if "consent" in proposal.can else others).append(proposal)
+        elif is_cancel_unconfirmed(proposal):
+            others.append(proposal)
     store_shown(connection.datadir, (bytes.fromhex(change.id) for change in members.changes))
     unread = {request_id.hex(): code for request_id, code in requests.unreadable.items()}
     unread |= {change.id: change.code for change in changes.unread}

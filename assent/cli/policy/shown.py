@@ -62,6 +62,10 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
         rows += [f"  {line}" for line in _own_end_lines(change)]
+    elif change.earliest_ms is not None and change.state == ChangeState.CANCELLED:
+        rows.append(
+            f"  without your cancellation, it could take effect from {local_date(change.earliest_ms)}"
+        )
     elif change.earliest_ms is not None:
         rows += [f"  {row}" for row in _progress_rows(change)]
     return "\n".join([*rows, *(_answer_rows(change) if with_advice else ())])

@@ -12,6 +12,8 @@ import { bullets, onComputer, technical } from "./technical.mjs";
 
 const isOpen = (one) => one.can?.length || one.is_undelivered || one.is_announced;
 
+const undelivered = ({ kind, state, node: name }) => (kind === "policy-change" && state === "cancelled" ? t("proposal.stop-undelivered", { name }) : t("proposal.undelivered"));
+
 // The payees and changes of rules that are open, but do not wait for this device.
 export async function openProposals(app, status, pending) {
   const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped or older node lists none
@@ -40,7 +42,7 @@ export function proposalBanner(app, matter) {
   const { kind, own, can = [] } = matter, isAsked = kind !== "policy-change" || can.includes("consent");
   const key = kind === "policy-change" ? `proposal.banner.${own ? "own" : "other"}` : `proposal.banner.${kind}`;
   const text = kind === "policy-change" ? changeStanding(matter) : t(`${key}.text`, { wallet: matter.wallet });
-  return banner(isAsked ? "asks" : own ? "wait" : "warn", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? t("proposal.undelivered") : text, () => app.go("proposal", { id: matter.id }));
+  return banner(isAsked ? "asks" : own ? "wait" : "warn", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? undelivered(matter) : text, () => app.go("proposal", { id: matter.id }));
 }
 
 // The banners for every device's waiting change to a wallet's rules.
@@ -151,7 +153,7 @@ function hasEnded({ kind, state, direction, is_undelivered: isUndelivered, is_an
 }
 
 function stoppedChange(app, matter) {
-  const doubt = matter?.is_undelivered ? t("proposal.undelivered") : matter?.is_announced && t("proposal.unconfirmed", { name: matter.node });
+  const doubt = matter?.is_undelivered ? undelivered(matter) : matter?.is_announced && t("proposal.unconfirmed", { name: matter.node });
   return { title: t("proposal.stopped"), lead: doubt || t("proposal.stopped.lead"), polls: Boolean(doubt), acts: [button(t("do.done"), app.home)] };
 }
 
@@ -160,7 +162,8 @@ const VIEWS = { copy, payee: payeeProposal, "policy-change": looserRules, wallet
 export async function proposal(app, { id, isStopped }) {
   const { pending } = await app.ask({ do: "pending", most: 0 });
   const matter = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
-  if (isStopped && (!matter || matter.state === "cancelled")) return stoppedChange(app, matter);
+  const isStopping = matter?.kind === "policy-change" && matter.is_undelivered;
+  if ((isStopped || isStopping) && (!matter || matter.state === "cancelled")) return stoppedChange(app, matter);
   if (!matter || hasEnded(matter)) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };
   const answer = (yes, more) => async () => {
     await (yes ? app.proven : app.ask)({ do: "answer", id, yes, ...more });

@@ -47,6 +47,7 @@ export async function receive(app, { wallet, taken, link }, isOld) {
     back: app.home,
     body: [
       (taken.is_unsafe || found.is_unsafe) && notice("bad", t("receive.unsafe")),
+      taken.is_old_copy && notice("warn", t("receive.old-copy", { first: firstDevice() })),
       !taken.is_reserved && notice("warn", t("receive.shared", { first: firstDevice() })),
       el("section", { class: "card receiving" },
         link?.sats > 0 && el("b", {}, money(link.sats)),

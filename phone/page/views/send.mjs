@@ -92,10 +92,14 @@ const FINAL = [
   "named-in-paid-link", "perhaps-paid", "refused-before",
 ];
 
+// The first device drafts no payment to the address of a link that was refused over Lightning. A draft stores nothing.
+const wasRefused = (app, order) => app.phone.act("draft", order).then(() => false, (error) => error.code === "refused-before");
+
 // Return the view and its arguments for a payment through channels. `after` is the equal payment that it may follow.
 export async function quoteView(app, order, { hasAddress, after }) {
   const { wallet, to, note, amount } = order, found = await app.phone.act("quote-invoice", { wallet, to, note, amount, after });
-  return [found.earlier ? "paid-source" : "pay-invoice", { ...found, wallet, order, hasAddress, after }];
+  const isRefused = hasAddress && !found.earlier && await wasRefused(app, order);
+  return [found.earlier ? "paid-source" : "pay-invoice", { ...found, wallet, order, hasAddress: hasAddress && !isRefused, after }];
 }
 
 // The same for an order that channels might pay, or undefined for any other.

@@ -11,6 +11,8 @@ from worlds.changing import HOUR_MS, OWNER_ALONE, WITH_PEOPLE, ChangingWorld, lo
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
+from assent.cli.policy.shown import change_shown
+from cluster.admin.approver_changes import change_at_approver
 from cluster.coordinator.policies import MAX_KEPT_BYTES, RETENTION_MS
 from cluster.devices.person_changes import ChangeView, PolicyChangeViews
 from cluster.protocol.messages.codec import MessageSigner, header_of, open_message, seal_message
@@ -522,3 +524,16 @@ def test_receipts_and_ends_are_kept_of_their_node_only() -> None:
         identity = world.identity(author)
         world.hand_over("coord", identity, world.letter(identity, Kind.POLICY_RECEIPT, stranger))
     assert world.complaints("coord").count("letter-role") == 2
+
+
+@pytest.mark.parametrize("is_off", [True, False])
+def test_a_cancellation_is_shown_as_unconfirmed_while_the_node_is_off(is_off: bool) -> None:
+    world = ChangingWorld(WITH_PEOPLE)
+    pending = world.loosen(policy=WITH_PEOPLE)
+    view_of(world, pending)
+    if is_off:
+        world.stop("node0")
+    view = says(world, pending, False)
+    text = change_shown(change_at_approver(world.person("ann"), view, world.roster, world.now.wall_ms))
+    assert ("you cancelled it, but node0 has not confirmed" in text) == is_off
+    assert "it needs the consent" not in text

@@ -51,6 +51,7 @@ export default {
   "places.file.too-large": "At most 1 MiB of payee files can be shown here. A computer's terminal takes larger ones.",
   "places.file.matches": "What you chose matches the proposal. Check the addresses below.",
 
+  "proposal.stop-undelivered": "You stopped the change, but {name} has not confirmed that yet. Keep this open until it has.",
   "proposal.undelivered": "No device has confirmed your answer yet. Keep this open until one has.",
   "proposal.banner.cannot": "This device cannot stop the change. See what you can do.",
   "proposal.banner.date": "It can take effect from {time}.",
