@@ -38,7 +38,7 @@ _WAIT_S = 3.0
 """How long each page of the list is awaited."""
 
 _OTHERS_WAIT_S = 0.5
-"""How long each page of the remaining coordinators is awaited once one has sent its whole list."""
+"""How long each page of the remaining coordinators is awaited once one has listed the other clients' requests."""
 
 
 class OtherClientsUnknown(Event, frozen=True):
@@ -130,7 +130,7 @@ def fetch_own_requests(
         )
         connection.send(step)
         deadline = math.inf if timed is None else time.monotonic() + _WAIT_S
-        is_unfinished = not _wait(connection, search, deadline=deadline)
+        is_unfinished = not _wait_for_all(connection, search, deadline)
     if search is None:
         return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
     if timed is not None:
@@ -166,27 +166,40 @@ def _silent(roster: Roster, answered: Collection[bytes]) -> tuple[str, ...]:
     return tuple(entry.name for entry in roster.coordinators if entry.identity not in answered)
 
 
-def _wait(
+def _wait(connection: ClientConnection, search: ActivitySearch, *, is_urgent: bool) -> None:
+    """Wait for one coordinator's whole list, and then briefly for the others."""
+
+    def has_a_list() -> bool:
+        return bool(search.complete) or not search.awaited
+
+    if is_urgent:
+        connection.wait(has_a_list, _WAIT_S)
+        return
+    _while_pages_arrive(connection, search, has_a_list, _WAIT_S)
+    if search.complete and search.awaited:
+        _while_pages_arrive(connection, search, lambda: not search.awaited, _OTHERS_WAIT_S)
+
+
+def _wait_for_all(connection: ClientConnection, search: ActivitySearch, deadline: float) -> bool:
+    """Wait for every reachable coordinator, since the fastest may be a spare that has seen no request."""
+
+    def is_over() -> bool:
+        return not any(not search.complete or connection.may_answer(key) for key in search.awaited)
+
+    return _while_pages_arrive(connection, search, is_over, _WAIT_S, deadline)
+
+
+def _while_pages_arrive(
     connection: ClientConnection,
     search: ActivitySearch,
-    *,
-    is_urgent: bool = False,
+    is_over: Callable[[], bool],
+    wait_s: float,
     deadline: float = math.inf,
 ) -> bool:
-    """Wait for every coordinator, for as long as pages keep arriving. Return False if they still do at `deadline`."""
-    if is_urgent:
-        return connection.wait(lambda: bool(search.complete) or not search.awaited, _WAIT_S)
-
-    def while_pages_arrive(is_over: Callable[[], bool], wait_s: float) -> bool:
+    """Wait until `is_over()`, or no page arrives for `wait_s`. Return False if pages still arrive at `deadline`."""
+    pages = search.pages
+    while not connection.wait(is_over, wait_s) and search.pages > pages:
+        if time.monotonic() >= deadline:
+            return False
         pages = search.pages
-        while not connection.wait(is_over, wait_s) and search.pages > pages:
-            if time.monotonic() >= deadline:
-                return False
-            pages = search.pages
-        return True
-
-    if not while_pages_arrive(lambda: bool(search.complete) or not search.awaited, _WAIT_S):
-        return False
-    if search.complete and search.awaited:
-        return while_pages_arrive(lambda: not search.awaited, _OTHERS_WAIT_S)
     return True

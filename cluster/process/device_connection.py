@@ -144,6 +144,11 @@ class _Connection:
             for identity, entry in self._entries.items()
         )
 
+    def may_answer(self, coordinator: bytes) -> bool:
+        """Return True if the connection to a coordinator is up, or in its first attempt."""
+        endpoint = self._endpoints.get(coordinator)
+        return endpoint is not None and (endpoint.connected() or endpoint.is_dialling())
+
     def __enter__(self) -> Self:
         return self
 

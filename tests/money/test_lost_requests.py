@@ -63,7 +63,9 @@ def test_the_node_reports_its_quarantine_even_if_it_cannot_list(alone, monkeypat
     assert (result.node, result.quarantined_ms) == (NodeAnswer.QUARANTINED, 1_234)
 
 
-@pytest.mark.parametrize("page_ms", [{"coord": 2_500, "relay": 60_000}, {"coord": 450, "relay": 5}])
+@pytest.mark.parametrize(
+    "page_ms", [{"coord": 2_500, "relay": 60_000}, {"coord": 450, "relay": 5}, {"coord": 2_000, "relay": 5}]
+)
 def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypatch, page_ms):
     world = alone.world
     for sats in range(1_000, 1_010):

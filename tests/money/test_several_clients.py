@@ -54,7 +54,12 @@ class Pair:
             return self.world.run(until, ms=int(timeout_s * 1000))
 
         world = self.world
-        yield SimpleNamespace(client=world.client, send=lambda step: world.perform("client", step), wait=wait)
+        yield SimpleNamespace(
+            client=world.client,
+            send=lambda step: world.perform("client", step),
+            wait=wait,
+            may_answer=lambda key: True,
+        )
 
     def laptop_requests(self, coins: list[Coin], sats: int, *, signed: bool = False) -> ChainTx | None:
         world, wallet, laptop = self.world, self.pocket.wallet, self.world.seats["laptop"].machine

@@ -78,11 +78,12 @@ class _Link:
 
     state = LinkState.CONNECTED
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, coordinator=HOST):
         self.cluster, self.inbox = cluster, []
+        self._coordinator = coordinator
 
     def connected(self):
-        return self.cluster.seats[HOST].machine is not None
+        return self.cluster.seats[self._coordinator].machine is not None
 
     def is_dialling(self):
         return False
@@ -157,6 +158,10 @@ class Purse:
     def _patch_links(self, patch):
         cluster = self.cluster
 
+        def endpoint(address, transport, secret, socks):
+            names = {entry.transport: entry.name for entry in cluster.roster.coordinators}
+            return _Link(cluster, names.get(transport, HOST))
+
         def links(endpoints):
             link = next(iter(endpoints.values()))
             cluster.inboxes.append(link.inbox)
@@ -165,7 +170,7 @@ class Purse:
         def poll(driver, wake, control):
             cluster.run(lambda: driver._links.inbox, ms=driver._poll_timeout_ms())
 
-        patch.setattr("cluster.process.device_connection.NodeEndpoint", lambda *_, socks: _Link(cluster))
+        patch.setattr("cluster.process.device_connection.NodeEndpoint", endpoint)
         patch.setattr("cluster.process.device_connection.NodeLinks", links)
         patch.setattr("cluster.process.driver.Driver._poll", poll)
 

@@ -64,6 +64,7 @@ class Offices:
             client=world.client,
             send=lambda step: world.perform("client", step),
             wait=lambda until, timeout_s: world.run(until, ms=int(timeout_s * 1000)),
+            may_answer=lambda key: world.seats[world._by_key[key]].machine is not None,
         )
 
     @contextmanager

@@ -4,7 +4,7 @@ import os
 import shutil
 
 from payments.wallets.machines import POLICY, Client, Signers
-from worlds.channel_client import _Link, keys_of, lay_down, lay_down_client
+from worlds.channel_client import keys_of, lay_down, lay_down_client
 from worlds.channel_members import HOST, Nodes, made
 from worlds.suppliers import RULE, Proposing
 
@@ -94,18 +94,6 @@ class Clients(Client):
         self._root = root
         self._replace(root / CLIENTS[1] / "client", root / CLIENTS[1] / "made")
         super().__init__(cluster, root / CLIENTS[0], patch, capsys)
-
-    def _patch_links(self, patch):
-        """Give each coordinator a connection that is up while it runs."""
-        super()._patch_links(patch)
-        names = {entry.transport: entry.name for entry in self.cluster.roster.coordinators}
-
-        def endpoint(address, transport, secret, socks):
-            link = _Link(self.cluster)
-            link.connected = lambda: self.cluster.is_on(names[transport])
-            return link
-
-        patch.setattr("cluster.process.device_connection.NodeEndpoint", endpoint)
 
     def turn_to(self, name):
         os.chdir(self._root / name)
