@@ -49,6 +49,9 @@ MAX_VETOES = 64
 MAX_A_DAY = 8
 """The maximum number of announcements stored on disk per node in 24 hours."""
 
+REMINDERS = 3
+"""How often one run of a node is sent the veto of a change that it does not announce, before it may catch up."""
+
 _DAY_MS = 24 * 3_600_000
 
 
@@ -78,6 +81,7 @@ class PolicyForwarder:
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
         self._late_at_ms: dict[bytes, list[int]] = {}
         self._outcomes = Outcomes()
+        self._reminded_boots: dict[bytes, tuple[bytes | None, ...]] = {}
 
     def apply(self, entry: Body) -> None:
         """Update the announcements and vetoes from one record, either newly written or replayed at start."""
@@ -156,14 +160,26 @@ class PolicyForwarder:
         ends = self._outcomes.since(node, turn.now.wall_ms - OUTCOME_KEPT_MS)
         for message in (*vetoes, *filter(_is_given_up, ends)):
             self._relay(message, node, turn)
+        earlier = self._reminded_boots.get(node, ())
+        self._reminded_boots[node] = (*earlier, self._presence.boot_id(node))[-REMINDERS:]
 
     def has_backlog(self, node: bytes) -> bool:
         """Return True if a node has yet to end a change that somebody has vetoed."""
-        pending = {announced.terms.id for announced in self._announced.get(node, ()) if not announced.ended}
+        pending = {
+            announced.terms.id for announced in self._announced.get(node, ()) if self._may_end(announced)
+        }
         return any(
             target == node and change_id in pending and not self._roster.has_left(who)
             for target, change_id, who in self._vetoes
         )
+
+    def _may_end(self, announced: _Announced) -> bool:
+        """Return False if a change has ended, or its node was restored from before it and can never end it."""
+        boot_id = self._presence.boot_id(announced.terms.node)
+        was_reminded = self._reminded_boots.get(announced.terms.node, ()).count(boot_id) == REMINDERS
+        # Every run of a node announces all its pending changes.
+        is_forgotten = was_reminded and announced.letter.header.boot_id != boot_id
+        return announced.ended is None and not is_forgotten
 
     def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
         for node in (node for node in self._nodes if node != reader):

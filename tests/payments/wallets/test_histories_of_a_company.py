@@ -72,7 +72,7 @@ def test_the_promises_hold(start, capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [60])
+@pytest.mark.parametrize("seed", [60, 1673])
 def test_the_histories_that_once_failed(start, capsys, seed):
     start.run(capsys, seed)
 

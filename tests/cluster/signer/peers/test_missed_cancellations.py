@@ -177,6 +177,24 @@ def test_a_restored_node_learns_that_it_had_ended_its_change():
     assert (world.limit(), world.node("node0").policies.own.pending) == ("50_000sat", {})
 
 
+@pytest.mark.parametrize("is_forgotten", [True, False])
+def test_a_veto_keeps_a_node_behind_only_while_it_has_the_change(is_forgotten):
+    world = SupplierWorld()
+    copied = len(world.seats["node0"].disk)
+    world.propose_policy("node0", LOOSER)
+    world.settle()
+    [change] = world.node("node0").policies.own.pending.values()
+    world.stop("node0")
+    world.answer_change("cara", change.terms.id, False)
+    world.settle()
+    if is_forgotten:
+        del world.seats["node0"].disk[copied:]
+    else:
+        drop(world, lambda envelope: envelope.kind is Kind.POLICY_RELAY)
+    come_back(world, "node0")
+    assert world.node("node0").catch_up.may_ripen() == is_forgotten
+
+
 def test_a_change_that_ended_without_a_connection_is_not_listed_as_pending():
     world = ChangingWorld(WITH_PEOPLE)
     change_id = world.loosen(policy=WITH_PEOPLE).terms.id
