@@ -72,9 +72,13 @@ class WalletActivity:
 
 @dataclass(slots=True)
 class TimedQuestion:
-    """Gives each try at a client's own requests one deadline, and keeps an `unfinished` download for the next."""
+    """Gives each try at a client's own requests one deadline, and keeps an `unfinished` download for the next.
+
+    `unheard` names the coordinators that have answered no try, and is None before the first.
+    """
 
     unfinished: OwnRequestSearch | None = None
+    unheard: frozenset[str] | None = None
 
 
 def fetch_activity(
@@ -133,13 +137,15 @@ def fetch_own_requests(
         is_unfinished = not _wait_for_all(connection, search, deadline)
     if search is None:
         return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
+    silent = _silent(roster, () if is_unfinished else search.complete | search.too_old)
     if timed is not None:
         timed.unfinished = search if is_unfinished else None
+        timed.unheard = frozenset(silent) if timed.unheard is None else timed.unheard.intersection(silent)
     requests = verified(search.entries, wallet, roster, search.seen_ms)
     return WalletActivity(
         tuple(request for request in requests if not is_order(request.subject.psbt)),
         bool(search.complete) and not is_unfinished,
-        _silent(roster, () if is_unfinished else search.complete | search.too_old),
+        silent,
     )
 
 

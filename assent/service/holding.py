@@ -7,10 +7,11 @@ import time
 from assent._client.activity import TimedQuestion
 from assent._client.held_programs import Hold, HoldReason, hold_of
 from assent._client.hold.review import held_payments
+from assent._client.lost_requests import find_lost_requests
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import has_unfinished_swaps
-from assent._client.payments.missed_requests import ask_for_missed
+from assent._client.payments.missed_requests import ask_for_missed, record_missed
 from assent._client.service_config import service_file
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
@@ -21,6 +22,7 @@ from cluster.errors import PeerError, Refused
 __all__ = ["HoldWatch"]
 
 _LONGEST_RETRY_S = 15.0
+_LONGEST_UNHEARD_S = 300.0
 
 _NODE_WAIT_S = 10.0
 """How long the queue waits for the node beside the client, which may start at the same time. Others can sign."""
@@ -35,6 +37,7 @@ class HoldWatch:
         self._client = client
         self._wallet = wallet
         self._retry = Retry(_LONGEST_RETRY_S)
+        self._unheard_retry = Retry(_LONGEST_UNHEARD_S)
         self._question = TimedQuestion()
         self._hold: Hold | None = None
         self._is_blocked = False
@@ -51,6 +54,8 @@ class HoldWatch:
     def ask(self, state: PaymentState) -> bool:
         """Ask if that is due, and return True if it was."""
         ledger = self._wallet.ledger
+        if ledger.has_asked and self._ask_unheard():
+            return True
         if (ledger.has_asked and self._is_node_sure) or not self._retry.is_due:
             return False
         if self.is_first and self._has_urgent_work(state):
@@ -62,11 +67,22 @@ class HoldWatch:
             client, self._wallet, awaits_node=awaits_node, timed=self._question
         )
         self._retry.postpone()
+        if client is not None and ledger.has_asked:
+            self._unheard_retry.postpone()
         self._has_tried = self._is_node_sure or not awaits_node
         self._is_blocked = not (ledger.has_asked or awaits_node) and ledger.index.queue.has_waiting()
         if self._is_blocked:
             error = PeerError(_NO_ANSWER, code="coordinator-unreachable")
             self._retry.report(self._wallet.progress, ServiceTrouble.of("the queue", error))
+        return True
+
+    def _ask_unheard(self) -> bool:
+        """Ask again before the queue drafts, if a coordinator was off or silent. It may alone know a lost request."""
+        ledger = self._wallet.ledger
+        if not (self._question.unheard and self._unheard_retry.is_due and ledger.index.queue.has_waiting()):
+            return False
+        record_missed(ledger, find_lost_requests(self._client, self._wallet, self._question))
+        self._unheard_retry.postpone()
         return True
 
     def _has_urgent_work(self, state: PaymentState) -> bool:

@@ -9,6 +9,7 @@ import pytest
 from worlds.btcd import MINER
 from worlds.two_offices import Offices
 
+from assent._client.held_programs import hold_of
 from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
 from assent.service.holding import HoldWatch
 from cluster.admin.node_queries import NodeQueries
@@ -86,3 +87,18 @@ def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypa
             answers.append(wallet.ledger.has_asked)
         assert (answers[0], answers[-1]) == (False, True)
         assert len(wallet.ledger.index.listed.load()) == 10
+
+
+def test_a_coordinator_that_was_silent_at_the_start_is_asked_again(alone, monkeypatch):
+    alone.signed(0, 1_000, by="client")
+    monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
+    monkeypatch.setattr("assent.service.retrying._FIRST_DELAY_S", 0)
+    alone.world.hook = lambda envelope: [] if envelope.sender == "coord" else [envelope]
+    with alone.opened() as (client, wallet):
+        ledger, watch = wallet.ledger, HoldWatch(client, wallet)
+        monkeypatch.setattr(ledger.index.queue, "has_waiting", lambda: True)
+        watch.ask(ledger.state())
+        assert ledger.has_asked and hold_of(ledger.client_wallets(), ledger.wallet_id) is None
+        alone.world.hook = lambda envelope: [envelope]
+        watch.ask(ledger.state())
+        assert hold_of(ledger.client_wallets(), ledger.wallet_id).reason == "unrecorded-request"

@@ -39,7 +39,8 @@ def ask_for_missed(
     record_missed(ledger, lost)
     is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
     ledger.has_asked |= bool(lost.answered) and (is_node_sure or not awaits_node)
-    if run and lost.answered and is_node_sure:
+    # Only the service goes on asking a silent coordinator.
+    if run and lost.answered and is_node_sure and (timed is not None or not lost.silent):
         with wallet.book.writing() as db:
             db.execute("REPLACE INTO asked_in VALUES (1, ?)", (run,))
     return is_node_sure
