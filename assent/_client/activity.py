@@ -172,7 +172,7 @@ def _silent(roster: Roster, answered: Collection[bytes]) -> tuple[str, ...]:
     return tuple(entry.name for entry in roster.coordinators if entry.identity not in answered)
 
 
-def _wait(connection: ClientConnection, search: ActivitySearch, *, is_urgent: bool) -> None:
+def _wait(connection: ClientConnection, search: ActivitySearch, *, is_urgent: bool = False) -> None:
     """Wait for one coordinator's whole list, and then briefly for the others."""
 
     def has_a_list() -> bool:
