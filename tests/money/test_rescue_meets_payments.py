@@ -257,6 +257,7 @@ def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
     monkeypatch.setattr("assent._client.rescue.rescue.look_before_rescue", look)
     for module in ("assent._client.rescue.coins", "assent._client.payments.coins"):
         monkeypatch.setattr(f"{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob"))
+    monkeypatch.setattr("assent._client.rescue.coins.spends_elsewhere", lambda wallet: [])  # it is unsigned
     ask(pocket, fails=0)
     assert [len(tx.spends) for tx in sweeps(pocket)] == [2, 1]
 

@@ -11,7 +11,7 @@ from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.coins import MAX_ANCESTORS, classify
 from assent._client.payments.drafting import read_payment
-from assent._client.payments.other_clients import taken_coins
+from assent._client.payments.other_clients import spends_elsewhere, taken_coins
 from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
@@ -68,7 +68,8 @@ class RescueCoins:
         self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
         # Outbidding a stopped payment or its cancellation also evicts the payments that spend their change.
         stopped = (a for p, sent in self._sent.items() if p.stop and not self._is_reserved(p) for a in sent)
-        self._falling = self._outbid | state.graph.with_descendants(attempt.txid for attempt in stopped)
+        falling = (*stopped, *self._replaced_elsewhere())
+        self._falling = self._outbid | state.graph.with_descendants(attempt.txid for attempt in falling)
         standing = set(filter(self._stands, state.holders()))
         self._coins = classify(wallet, state, set(state.holders()) - standing)
         self._contested = {*taken_coins(wallet)} | _inputs(
@@ -142,6 +143,15 @@ class RescueCoins:
         graph = self._state.graph
         sent = (a for a in payment.attempts if (a.was_broadcast if _is_rescue(payment) else a.was_offered))
         return [a for a in sent if a.raw and graph.pending(a.txid) and not graph.rivals(a.txid)]
+
+    def _replaced_elsewhere(self) -> list[Attempt]:
+        """Return the attempts that the backend lacks, and whose coins another client or a later copy has spent.
+
+        Their change may never exist, so the rescue takes their inputs.
+        """
+        taken = {point for spend in spends_elsewhere(self._wallet) if spend.raw for point in spend.inputs}
+        sent = (a for p, attempts in self._sent.items() if not self._is_reserved(p) for a in attempts)
+        return [attempt for attempt in sent if not attempt.has_evidence and attempt.inputs & taken]
 
     def _evicted_by(self, inputs: Set[OutPoint]) -> set[bytes]:
         rivals = (a.txid for sent in self._sent.values() for a in sent if not inputs.isdisjoint(a.inputs))

@@ -8,6 +8,7 @@ import os
 
 import pytest
 from payments.wallets.company_drawing import CompanyStart
+from worlds.suppliers import ACME
 
 HISTORIES = int(os.environ.get("ASSENT_COMPANY_HISTORIES", "20"))
 FIRST = int(os.environ.get("ASSENT_PAYMENT_SEED", "1"))
@@ -72,9 +73,30 @@ def test_the_promises_hold(start, capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [60, 1673])
+@pytest.mark.parametrize("seed", [60, 84, 1673])
 def test_the_histories_that_once_failed(start, capsys, seed):
     start.run(capsys, seed)
+
+
+@pytest.mark.parametrize("command", ["cancel", "bump", "pay"])
+def test_a_rescue_takes_the_coin_of_a_payment_that_was_replaced_elsewhere(start, capsys, command):
+    with start.history(capsys) as history:
+        history.take("fund")
+        history.take("pay")
+        if command != "pay":
+            history.take("back_up")
+            history.take("change", command=command)
+            history.take("restore")
+        else:
+            [sent] = history.bitcoin.mempool.values()
+            history.take("turn_to", client="laptop")
+            words = ACME, "9000sat", "--coins", str(sent.spends[0]), "--fee", "20sat/vB", "--wait", "0s"
+            assert history.client.type("pay", *words)["outcome"] == "paid"
+            history.take("turn_to", client="client")
+        history.take("serve")
+        history.take("rescue")
+        history.take("mine")
+        assert not history.oracle.coins(history.cluster.wallets[history.current])
 
 
 @pytest.mark.slow
