@@ -35,7 +35,7 @@ from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from assent._client.state import SyncedWallet
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.messages.tails import FRONT_END
-from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.subject import request_number
 from taproot import script_to_address
 
@@ -201,29 +201,13 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     if payment.channel is not None:
         return _channel_info(ledger, state, payment, payment.channel)
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
-    stop, stage = (
-        None if state.confirmations(payment) else reported_stop(state, payment),
-        state.stage(payment),
-    )
+    stop = None if state.confirmations(payment) else reported_stop(state, payment)
+    stage = state.stage(payment)
     reason = None if stop is None else stop.reason
     carrier = state.carrier(payment)
     newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
     request = None if unsigned is None else unsigned.request
-    explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     rival = None if stop is None else state.equal_rival(payment)
-    if state.is_in_doubt(payment):
-        explanation = IN_DOUBT
-    elif rival is not None:
-        explanation = explain_equal_rival(rival)
-    elif status is Status.CANCELLING:
-        explanation = "it can still be mined instead of its cancellation"
-    elif status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
-        says_no_more = reason is StopReason.CONFLICT and not (stop and stop.detail)
-        explanation = RULED_OUT if says_no_more else f"{explanation}; {RULED_OUT}"
-    elif state.needs_intent(payment):
-        explanation = NEEDS_INTENT
-    elif unsigned is not None and request is not None:
-        explanation = awaited_text(unsigned.verdicts) or explanation
     retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
     return PaymentInfo(
         id=record.id.hex(),
@@ -231,7 +215,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         kind=record.kind,
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
-        explanation=_with_doubt(payment, explanation),
+        explanation=_with_doubt(payment, _explanation(state, payment, status, stop)),
         perhaps_paid=is_perhaps_paid(payment) or rival is not None,
         equal_elsewhere=_equal_txid(ledger, payment) if record.key and status in HOLDING else None,
         final=state.is_final(payment),
@@ -257,6 +241,29 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
     )
+
+
+def _explanation(state: PaymentState, payment: Payment, status: Status, stop: StopRecord | None) -> str:
+    if state.is_in_doubt(payment):
+        return IN_DOUBT
+    if stop is not None and (rival := state.equal_rival(payment)) is not None:
+        return explain_equal_rival(rival)
+    if status is Status.CANCELLING:
+        return "it can still be mined instead of its cancellation"
+    carrier = state.carrier(payment)
+    if stop is not None:
+        usual = explain_stop(stop)
+    else:
+        usual = explain_stage(payment, state.stage(payment)) or explain_queued(carrier)
+    if status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
+        says_no_more = stop is not None and stop.reason is StopReason.CONFLICT and not stop.detail
+        return RULED_OUT if says_no_more else f"{usual}; {RULED_OUT}"
+    if state.needs_intent(payment):
+        return NEEDS_INTENT
+    unsigned = state.to_request(carrier)
+    if unsigned is not None and unsigned.request is not None:
+        return awaited_text(unsigned.verdicts) or usual
+    return usual
 
 
 def _equal_txid(ledger: Ledger, payment: Payment) -> str | None:
