@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from cluster.coordinator.catch_up import GATHER_MS
 from cluster.coordinator.job import Job
 from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.rejection_store import Rejection, RejectionStore
+from cluster.protocol.machine.rejection_store import KeptReply, Rejection, RejectionStore, read_answered
 from cluster.protocol.machine.rejection_sync import RejectionSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -15,7 +15,7 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
-from cluster.protocol.requests.precedents import paid_outputs
+from cluster.protocol.requests.precedents import MAX_REFUSALS, paid_outputs, payments_in
 from cluster.protocol.requests.report_codes import AS_RESCUE
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -26,6 +26,9 @@ FETCH_MS = 10_000
 
 _MAX_SEARCHED = 16
 _FEWEST_TO_END = 2
+
+_MAX_PARSED_BYTES = 256 * 1024
+"""How much of one approver's refused requests an export parses. The rest counts as covering the payment."""
 
 
 def may_cover(refused: SignedMessage, spend_id: bytes, subject: Subject) -> bool:
@@ -59,6 +62,8 @@ class RejectionKeeper(Part):
         wallet = self._wallets.get(kept.refusal.header.wallet_id)
         if wallet is None or wallet.charter.participant(node) is None:
             return False
+        if kept.approval is None and self.sync.had_ended(node, kept):
+            return False  # a node that lies frees only itself
         return not self._is_ended_by(self.sync.ended_at(kept), node, kept)
 
     def _is_ended_by(self, others: set[bytes], node: bytes, kept: Rejection) -> bool:
@@ -86,6 +91,32 @@ class RejectionKeeper(Part):
             return True
         lacked = (kept.refusal for kept in self.sync.unconfirmed(node, now.wall_ms))
         return any(may_cover(reply.passed.request, reply.body.spend_id, job.subject) for reply in lacked)
+
+    def covering(self, subject: Subject, node: bytes, wall_ms: int) -> Iterator[SignedMessage]:
+        """Yield for an air-gapped signer one standing rejection by each approver who has one that covers a request."""
+        by_person: dict[bytes, list[Rejection]] = {}
+        for kept in self.sync.shown(node, wall_ms):
+            by_person.setdefault(kept.person, []).append(kept)
+        for rejections in by_person.values():
+            if (reply := self._first_covering(rejections, subject)) is not None:
+                yield reply.passed.reply
+
+    def _first_covering(self, rejections: list[Rejection], subject: Subject) -> KeptReply | None:
+        standing = [kept.refusal for kept in rejections if kept.approval is None]
+        # A rejection of this very transaction comes first, since it also binds a higher fee.
+        standing.sort(key=lambda reply: reply.body.spend_id != subject.spend_id)
+        payees = frozenset(dict(payments_in(subject.spend)))
+        room = _MAX_PARSED_BYTES
+        for reply in standing:
+            if reply.body.spend_id == subject.spend_id or len(rejections) > MAX_REFUSALS:
+                return reply
+            if not may_cover(reply.passed.request, reply.body.spend_id, subject):
+                continue
+            room -= len(reply.passed.request.letter)
+            refused = None if room < 0 else read_answered(reply, self._wallets[reply.header.wallet_id])
+            if refused is None or payees.intersection(dict(payments_in(refused.spend))):
+                return reply
+        return None
 
     def has_backlog(self, node: bytes) -> bool:
         """Return True if a node has yet to confirm a standing rejection."""

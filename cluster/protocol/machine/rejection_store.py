@@ -6,22 +6,27 @@ An approval is kept only beside the rejection that it takes back, so that a repl
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
+
+from msgspec import structs
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
-from cluster.protocol.messages.kinds import ApproverReply, Header, Kind, Request
+from cluster.protocol.messages.kinds import ApproverReply, Header, Kind, Request, SignedMessage
 from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.messages.tails import bound_id
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.precedents import KeptReplyRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.requests.approvals import check_cluster
+from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import read_intent
 from cluster.protocol.requests.precedents import BINDS_MS, MAX_CHANGES, MAX_REFUSALS
 from cluster.protocol.requests.psbt_id import without_signing_fields
-from cluster.protocol.requests.subject import request_id_of
+from cluster.protocol.requests.subject import Subject, read_once, request_id_of
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 
 
@@ -73,9 +78,9 @@ class Rejection:
         return (self.refusal,) if self.approval is None else (self.refusal, self.approval)
 
 
-def check_passed(passed: PassedReply, roster: Roster, latest_ms: int) -> None:
-    """Raise BadMessage unless an approver gave this reply to this request, by `latest_ms`. Both may have expired."""
-    reply = open_inner(passed.reply, Kind.PERSON_SAYS)
+def open_reply(signed: SignedMessage, roster: Roster, latest_ms: int) -> Message:
+    """Decode a reply, which may have expired. Raise BadMessage unless an approver gave it, by `latest_ms`."""
+    reply = open_inner(signed, Kind.PERSON_SAYS)
     header = reply.header
     assert isinstance(reply.body, ApproverReply)
     check_cluster(reply, roster)
@@ -83,6 +88,13 @@ def check_passed(passed: PassedReply, roster: Roster, latest_ms: int) -> None:
         raise BadMessage("person-stranger", "the reply is not from an approver of this wallet")
     if reply.body.said_at_ms > latest_ms:
         raise BadMessage("person-clock", "the reply is dated in the future; check both clocks")
+    return reply
+
+
+def check_passed(passed: PassedReply, roster: Roster, latest_ms: int) -> None:
+    """Raise BadMessage unless an approver gave this reply to this request, by `latest_ms`. Both may have expired."""
+    reply = open_reply(passed.reply, roster, latest_ms)
+    assert isinstance(reply.body, ApproverReply)
     request = open_inner(passed.request, Kind.REQUEST)
     body, client = request.body, request.header.sender
     assert isinstance(body, Request)
@@ -90,8 +102,21 @@ def check_passed(passed: PassedReply, roster: Roster, latest_ms: int) -> None:
         raise BadMessage("request-stranger", "the request is not from a present or former client")
     # The id in the request's header is only the client's claim.
     intent = None if body.intent is None else read_intent(body.intent, roster.cluster_id)
-    if request_id_of(reply.body.spend_id, client, body.client_nonce, intent, body) != header.request_id:
+    if request_id_of(reply.body.spend_id, client, body.client_nonce, intent, body) != reply.header.request_id:
         raise BadMessage("person-request", "the reply is for another request")
+
+
+def read_answered(reply: KeptReply, wallet: Wallet) -> Subject | None:
+    """Return the request that a reply answers, or None if this node cannot parse it."""
+    request = stored_message(reply.passed.request)
+    assert isinstance(request.body, Request)
+    # `check_passed` cannot check the leaf, so the client could have signed a copy with another.
+    for leaf in dict.fromkeys((request.body.leaf, *wallet.routes)):
+        with suppress(BadRequest):
+            subject = read_once(wallet, structs.replace(request.body, leaf=leaf), request.header.sender)
+            if subject.request_id == reply.header.request_id:
+                return subject
+    return None
 
 
 class RejectionStore:

@@ -39,6 +39,8 @@ class _Run:
     wanted: tuple[bytes, ...] = ()
     ended: frozenset[bytes] = frozenset()
     """Its latest list of ended rejections, which outlasts its restart until it sends another."""
+    ended_before: frozenset[bytes] = frozenset()
+    """What it listed as ended in earlier runs and has not confirmed since, as after a restore."""
     pause: Backoff = field(default_factory=lambda: Backoff(longest_ms=ATTENDED_PAUSE_MS))
 
 
@@ -65,7 +67,8 @@ class RejectionSync:
         if run is None or run.boot_id != header.boot_id:
             answers = RateLimit(8, 1_000) if run is None else run.answers
             ended = frozenset() if run is None else run.ended
-            run = self._runs[header.sender] = _Run(header.boot_id, answers, ended=ended)
+            before = ended if run is None else ended | run.ended_before
+            run = self._runs[header.sender] = _Run(header.boot_id, answers, ended=ended, ended_before=before)
         run.heard_ms = now_ms
         if header.kind is Kind.HELLO:
             run.revision = int.from_bytes(header.session_id, "big")
@@ -75,12 +78,16 @@ class RejectionSync:
         run = self._runs.get(peer)
         if run is None or (run.revision is not None and run.revision < REJECTIONS_REVISION):
             return []
-        shown = self._shown(peer, wall_ms)
+        shown = self.shown(peer, wall_ms)
         return [kept for kept in shown if kept.approval is None and kept.refusal.id not in run.confirmed]
 
     def ended_at(self, kept: Rejection) -> set[bytes]:
         """Return the nodes which say that they keep a rejection, and have suspended its approver."""
         return {peer for peer, run in self._runs.items() if kept.refusal.id in run.ended}
+
+    def had_ended(self, node: bytes, kept: Rejection) -> bool:
+        """Return True if a node said before its last start that it had suspended the approver, and may lack this."""
+        return node in self._runs and kept.refusal.id in self._runs[node].ended_before
 
     def confirmed_by(self, kept: Rejection) -> set[bytes]:
         """Return the peers that have confirmed a rejection in their present run."""
@@ -95,11 +102,11 @@ class RejectionSync:
         body, peer = message.body, message.header.sender
         assert isinstance(body, Rejections)
         run = self._runs[peer]
-        run.ended = frozenset(body.ended)
         settled = [reply_id(passed) for passed in body.replies if self._take(passed, turn)]
         held = {reply.id for kept in self._store.by_topic.values() for reply in kept.replies}
         read = [reply_id(passed) for passed in body.replies]
         run.confirmed = held.intersection((*run.confirmed, *body.confirmed, *body.offered, *read))
+        self._note_ended(run, frozenset(body.ended), held)
         run.wanted = tuple(key for key in body.offered or run.wanted if key not in held and key not in read)
         confirmed = (*settled, *(key for key in body.offered if key in held))[:MAX_OFFERED]
         replies, ended = self._wanted(peer, body, turn), self._ended(peer, turn.now.wall_ms)
@@ -107,6 +114,14 @@ class RejectionSync:
         if answer.wanted or answer.confirmed or answer.replies:
             sent = turn.send(Kind.REJECTIONS, peer, answer)
             run.pause.due_ms += transfer_ms(len(sent.letter))
+
+    def _note_ended(self, run: _Run, ended: frozenset[bytes], held: set[bytes]) -> None:
+        # A node that has lost its suspension cannot resume the approver, so any other node's resumption counts.
+        resumed = (run.ended - ended) & run.confirmed
+        for other in self._runs.values():
+            other.ended_before -= resumed
+        run.ended_before = (run.ended_before & held) - run.confirmed
+        run.ended = ended
 
     def _take(self, passed: PassedReply, turn: Turn) -> bool:
         """Store a reply if it is new and valid. Return False if it must come again, as this clock may be slow."""
@@ -121,7 +136,7 @@ class RejectionSync:
         if not body.wanted or not self._runs[peer].answers.take(turn.now.monotonic_ms):
             return ()
         wanted = set(body.wanted)
-        replies = (reply for kept in self._shown(peer, turn.now.wall_ms) for reply in kept.replies)
+        replies = (reply for kept in self.shown(peer, turn.now.wall_ms) for reply in kept.replies)
         return tuple(_fitting(reply.passed for reply in replies if reply.id in wanted))
 
     def offer(self, turn: Turn) -> int | None:
@@ -133,7 +148,7 @@ class RejectionSync:
                 continue
             ended = self._ended(peer, turn.now.wall_ms)
             settled = run.confirmed - run.ended.symmetric_difference(ended)
-            due = (kept for kept in self._shown(peer, turn.now.wall_ms) if not self.must_wait(peer, kept))
+            due = (kept for kept in self.shown(peer, turn.now.wall_ms) if not self.must_wait(peer, kept))
             keys = (reply.id for kept in due for reply in kept.replies)
             offered = tuple(key for key in keys if key not in settled)[:MAX_OFFERED]
             if offered != run.offered:
@@ -149,10 +164,11 @@ class RejectionSync:
     def _ended(self, peer: bytes, wall_ms: int) -> tuple[bytes, ...]:
         if self.is_suspended is None:
             return tuple(sorted(self._runs[peer].ended))
-        shown = self._shown(peer, wall_ms)
+        shown = self.shown(peer, wall_ms)
         return tuple(kept.refusal.id for kept in shown if self.is_suspended(kept.person))[:MAX_OFFERED]
 
-    def _shown(self, peer: bytes, wall_ms: int) -> Iterator[Rejection]:
+    def shown(self, peer: bytes, wall_ms: int) -> Iterator[Rejection]:
+        """Yield the running rejections that a peer is to get, also those that were taken back."""
         for kept in self._store.running(wall_ms):
             if kept.refusal.body.said_at_ms > wall_ms + self._skew_ms:
                 continue  # it was stored while this clock was fast, and no peer would confirm it yet

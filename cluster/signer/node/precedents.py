@@ -8,7 +8,7 @@ from itertools import chain, islice
 from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
-from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.messages.kinds import ApproverReply, SignedMessage
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
@@ -47,6 +47,8 @@ class Precedents:
         self.rejections = RejectionStore()
         self.unreadable: set[bytes] = set()
         """The topics of the rejections whose request this node cannot parse. They cover every payee."""
+        self.bundled: dict[bytes, tuple[EarlierRefusal, ...]] = {}
+        """At an air-gapped signer, the refusals that the present bundle brings, by the id of its request."""
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
 
     def apply(self, entry: Body) -> None:
@@ -108,13 +110,12 @@ class Precedents:
 
     def refusals_of(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
         """Return the refusals of a request's payees, and those of its very transaction, which may pay nobody."""
-        refusals = list(self.refused.concerning(subject))
+        refusals = [*self.refused.concerning(subject), *self.bundled.get(subject.request_id, ())]
         for topic, kept in self.rejections.by_topic.items():
             body = kept.refusal.body
             is_same = body.spend_id == subject.spend_id
             if kept.approval is None and (is_same or topic in self.unreadable):
-                covered = frozenset([subject.spend_id] if is_same else dict(payments_in(subject.spend)))
-                refusals.append(EarlierRefusal(kept.person, body.said_at_ms, 0, covered))
+                refusals.append(refusal_of_all(subject, kept.person, body))
         return tuple(refusals)
 
     def has_rejected(self, person: bytes, spend_id: bytes, since_ms: int) -> bool:
@@ -157,6 +158,13 @@ class Precedents:
         if not isinstance(entry, PaymentBooked):
             return False
         return not self._judge.with_payments().may_have_paid(entry.payment_hash, entry.request_id)
+
+
+def refusal_of_all(subject: Subject, person: bytes, rejection: ApproverReply) -> EarlierRefusal:
+    """Return a refusal of every payee of a request, or of its transaction if the rejection names that."""
+    is_same = rejection.spend_id == subject.spend_id
+    covered = frozenset([subject.spend_id] if is_same else dict(payments_in(subject.spend)))
+    return EarlierRefusal(person, rejection.said_at_ms, 0, covered)
 
 
 def _precedent(entry: _Paying) -> Precedent:

@@ -6,20 +6,15 @@ An approval that is passed on only takes a rejection back. It never counts for a
 from __future__ import annotations
 
 from collections.abc import Container, Mapping
-from contextlib import suppress
-
-from msgspec.structs import replace
 
 from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.rejection_store import KeptReply, Rejection
+from cluster.protocol.machine.rejection_store import Rejection, read_answered
 from cluster.protocol.machine.rejection_sync import RejectionSync
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message, stored_message
-from cluster.protocol.messages.kinds import Kind, Request
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
-from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.signing import SigningHandler
@@ -76,22 +71,9 @@ class RejectionPasser(Part):
         unreadable.discard(latest.topic)
         records = self._precedents.refused.of_spend(kept.person, latest.body.spend_id)
         if all(record.said_at_ms != latest.body.said_at_ms for record in records):
-            if (subject := _read(kept.refusal, wallet)) is None:
+            if (subject := read_answered(kept.refusal, wallet)) is None:
                 unreadable.add(latest.topic)
             else:
                 self._signing.people.apply_passed(subject, kept, turn)
         if was_unreadable or latest.topic in unreadable:
             self._signing.verdicts.judge_all(turn, quietly=True)
-
-
-def _read(reply: KeptReply, wallet: Wallet) -> Subject | None:
-    """Return the request that a reply answers, or None if this node cannot parse it."""
-    request = stored_message(reply.passed.request)
-    assert isinstance(request.body, Request)
-    # `check_passed` cannot check the leaf, so the client could have signed a copy with another.
-    for leaf in dict.fromkeys((request.body.leaf, *wallet.routes)):
-        with suppress(BadRequest):
-            subject = read_once(wallet, replace(request.body, leaf=leaf), request.header.sender)
-            if subject.request_id == reply.header.request_id:
-                return subject
-    return None

@@ -23,7 +23,7 @@ from cluster.protocol.messages.codec import (
 from cluster.protocol.messages.kinds import ApproverReply, Kind
 from cluster.protocol.messages.people import PassedReply, PersonRelay, Rejections
 from cluster.protocol.records.table import read
-from cluster.signer.node.owner_commands import AddressesUsed, ClockConfirmed
+from cluster.signer.node.owner_commands import AddressesUsed, ClockConfirmed, QuarantineEnded
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 HOUR_MS = 3_600_000
@@ -284,10 +284,47 @@ def restored_after_her_suspension(*nodes):
     return firm
 
 
-@pytest.mark.parametrize("nodes", [("node0",), ("node0", "node2"), ("node0", "node1")])
-def test_it_is_passed_on_until_a_quorum_of_other_nodes_has_suspended_her(nodes):
+@pytest.mark.parametrize("nodes", [("node0",), ("node2",), ("node0", "node2"), ("node0", "node1")])
+def test_it_is_passed_on_unless_that_node_or_a_quorum_of_others_has_suspended_her(nodes):
     firm = restored_after_her_suspension(*nodes)
-    assert bool(firm.kept("node2")) == ("node1" not in nodes)
+    firm.start("node2")
+    assert bool(firm.kept("node2")) == (nodes == ("node0",))
+
+
+def rely_on_the_restored_node(firm):
+    firm.world.answer("node2", QuarantineEnded())
+    firm.world.run(ms=8_000)
+    firm.stop("node1")
+
+
+def test_one_nodes_report_ends_it_at_no_other_but_each_owner_can():
+    firm = restored_after_her_suspension("node0")
+    rely_on_the_restored_node(firm)
+    again = firm.pay(coins="b")
+    assert not firm.approve(again, "bob", "tom")
+    firm.world.suspend("ann", "node2")
+    assert firm.world.run(lambda: again.final)
+
+
+def test_a_restored_node_that_had_suspended_her_pays_until_she_rejects_again():
+    firm = restored_after_her_suspension("node0", "node2")
+    rely_on_the_restored_node(firm)
+    assert not firm.needs_ann()
+    firm.stop("node2")
+    firm.refused(coins="c")
+    firm.forget()
+    firm.start("node2")
+    assert not firm.approve(firm.pay(coins="d"), "bob", "tom")
+
+
+def test_a_restored_node_that_had_suspended_her_gets_it_once_she_is_resumed():
+    firm = restored_after_her_suspension("node0", "node2")
+    world = firm.world
+    world.vote(world.propose_members("node0", world.edits(resumed=["ann"])), "bob", "tom")
+    assert not firm.kept("node2")
+    world.wait(3 * DAY_MS)
+    world.settle(20_000)
+    assert firm.kept("node2")
 
 
 @pytest.mark.parametrize("restarted", ["node0", "coord"])

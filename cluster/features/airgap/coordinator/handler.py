@@ -64,6 +64,7 @@ class OfflineHandler(Part):
             coordinator.members,
             coordinator.running_freezes,
             coordinator.payees,
+            coordinator.rejections,
         )
         self._presence = coordinator.presence
         self._signing = coordinator.signing

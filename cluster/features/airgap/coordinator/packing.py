@@ -14,6 +14,7 @@ from cluster.coordinator.keygens import Stage
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
+from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.quorums import from_pools, possible
@@ -45,7 +46,7 @@ _MAX_CHANGES_BYTES = 64 * 1024
 """The space for policy changes beside a payment, so that a stolen node cannot make a rescue too large to carry."""
 
 _MAX_MEMBER_MESSAGES = 64
-"""The space for roster changes, which are never dropped for other messages."""
+"""The space for roster changes, freezes and rejections, which are never dropped for other messages."""
 
 
 @dataclass(slots=True)
@@ -80,6 +81,7 @@ class Packer:
     members: MemberSync
     freezes: FreezeKeeper
     payees: PayeeForwarder
+    rejections: RejectionKeeper
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
@@ -150,14 +152,14 @@ class Packer:
                 turn.send_about(topic, Kind.KEYGEN_FINAL, node, body, session_id=OTHERS_ACKS)
 
     def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
-        with_statements = bundle_job.round_trip is None
-        bundled_members.brief(
-            self.members.board,
-            bundle_job.nodes[0],
-            turn,
-            with_statements=with_statements,
-        )
-        bundled_members.brief_freezes(self.freezes.running(turn.now.wall_ms), bundle_job.nodes[0], turn)
+        node = bundle_job.nodes[0]
+        round_trip = bundle_job.round_trip
+        bundled_members.brief(self.members.board, node, turn, with_statements=round_trip is None)
+        freezes = self.freezes.running(turn.now.wall_ms)
+        bundled_members.brief_signed(bundled_members.FREEZE, freezes, node, turn)
+        if round_trip is not None:
+            rejections = self.rejections.covering(round_trip.job.subject, node, turn.now.wall_ms)
+            bundled_members.brief_signed(bundled_members.REJECTION, rejections, node, turn)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip

@@ -1,8 +1,8 @@
 """Links, proposals, votes and dealings inside a bundle for an air-gapped signer.
 
 They travel as `MEMBERS` messages, each wrapped in a `POLICY_RELAY`. A signer of an older release skips a relayed
-message that it cannot read, so the coordinator need not know which release the signer runs. Running freezes travel
-as statements too, since only those are skipped without an error on the signer's screen.
+message that it cannot read, so the coordinator need not know which release the signer runs. Running freezes and
+rejections travel as statements too, since only those are skipped without an error on the signer's screen.
 """
 
 from __future__ import annotations
@@ -36,8 +36,9 @@ ALL_LINKS_BYTES = 16 * 1024
 MAX_BYTES = 128 * 1024
 """The most bytes of links and statements in one bundle or answer. Links come first, and copies of wallets last."""
 
-_NO_AUTHOR = bytes(32)
-"""The author of a statement that holds a signed freeze. No board accepts it."""
+FREEZE = bytes(32)
+REJECTION = b"rejection".ljust(32, b"\0")
+"""The authors of the statements that hold a signed freeze and a signed rejection. No board accepts them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +66,15 @@ class BundledMembers:
     @property
     def freezes(self) -> Iterator[SignedMessage]:
         """The statements that may be signed freezes, which are not verified yet."""
-        named = (one for one in self.offer.statements if one.author == _NO_AUTHOR)
+        return self._signed(FREEZE)
+
+    @property
+    def rejections(self) -> Iterator[SignedMessage]:
+        """The statements that may be approvers' signed rejections, which are not verified yet."""
+        return self._signed(REJECTION)
+
+    def _signed(self, author: bytes) -> Iterator[SignedMessage]:
+        named = (one for one in self.offer.statements if one.author == author)
         return (SignedMessage(one.body, one.signature) for one in islice(named, MAX_PASSED))
 
     def accept_links(self, board: Board, wall_ms: int, store: Store) -> tuple[str, ...]:
@@ -111,9 +120,9 @@ def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> No
         turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, inner))
 
 
-def brief_freezes(freezes: Iterable[SignedMessage], node: bytes, turn: Turn) -> None:
-    """Queue the message that tells the air-gapped signer `node` of these freezes, if there are any."""
-    for part in _in_messages(Statement(_NO_AUTHOR, one.letter, one.signature) for one in freezes):
+def brief_signed(author: bytes, messages: Iterable[SignedMessage], node: bytes, turn: Turn) -> None:
+    """Queue the message that brings the air-gapped signer `node` these freezes or rejections, if there are any."""
+    for part in _in_messages(Statement(author, one.letter, one.signature) for one in messages):
         turn.send(
             Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, turn.write(Topic(), Kind.MEMBERS, node, part))
         )
