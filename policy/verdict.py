@@ -35,6 +35,8 @@ class Reason(Struct, frozen=True):
     line: int
     text: str
     outcome: Outcome
+    awaits_catch_up: bool = False
+    """True if the time of a wait is over, but the node may have missed a cancellation."""
 
 
 class Tally(Struct, frozen=True):

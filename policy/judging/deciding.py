@@ -238,5 +238,5 @@ def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], 
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], until_ms
     if not facts.may_ripen:
         text = f"tier `{tier.name}`: the delay is over, but {NOT_CAUGHT_UP}"
-        return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], None
+        return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT, awaits_catch_up=True)], None
     return [Reason(tags.WAIT, tier.line, f"tier `{tier.name}`: the delay is over", Outcome.APPROVE)], None

@@ -22,8 +22,10 @@ def with_role_wait(decided: Decided, tier: Tier, facts: Facts) -> Decided:
     age = facts.age
     roles, named = tier.quorum.roles, " and ".join(tier.quorum.roles)
 
-    def says(tag: str, text: str, outcome: Outcome = Outcome.APPROVE) -> Decided:
-        reason = Reason(tag, tier.line, f"tier `{tier.name}`: {text}", outcome)
+    def says(
+        tag: str, text: str, outcome: Outcome = Outcome.APPROVE, *, awaits_catch_up: bool = False
+    ) -> Decided:
+        reason = Reason(tag, tier.line, f"tier `{tier.name}`: {text}", outcome, awaits_catch_up)
         return replace(decided, reasons=(*decided.reasons, reason))
 
     if refusing := sorted(age.rejected_by.intersection(roles)):
@@ -38,7 +40,11 @@ def with_role_wait(decided: Decided, tier: Tier, facts: Facts) -> Decided:
     if is_over:
         return replace(says(tags.WAIT, f"{text}, so others may sign"), role_wait=wait)
     why = "" if wait.left_ms else f", because {NOT_CAUGHT_UP}"
-    still = says(tags.QUORUM_ROLES, f"{text}, who must still be among the signers{why}")
+    still = says(
+        tags.QUORUM_ROLES,
+        f"{text}, who must still be among the signers{why}",
+        awaits_catch_up=not wait.left_ms,
+    )
     return replace(still, awaited_roles=roles, role_wait=wait)
 
 

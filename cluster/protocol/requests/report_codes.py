@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 
 from cluster.protocol.requests.precedents import PayeeRefused
 from policy.quorum import RoleWait
-from policy.verdict import NOT_CAUGHT_UP, Judgement, Outcome, Tally
+from policy.verdict import Judgement, Outcome, Tally
 
 NEEDS_OWNER = "needs-owner"
 
@@ -73,7 +73,7 @@ def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
     yield from map(person_code, judged.awaited_people)
     if judged.asks_owner and judged.outcome is Outcome.WAIT:  # a verdict that asks says so in its reasons
         yield NEEDS_OWNER
-    if any(reason.text.endswith(NOT_CAUGHT_UP) for reason in judged.reasons):
+    if any(reason.awaits_catch_up for reason in judged.reasons):
         yield CATCHING_UP
     if delay_ends_ms is not None:
         yield f"delay-until-{-(-delay_ends_ms // 60_000) * 60}"
