@@ -15,7 +15,9 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.kinds import Decision, Kind, Verdict
+from cluster.protocol.messages.kinds import Decision, Header, Hello, Kind, Verdict
+from cluster.protocol.messages.pending_ids import may_include
+from cluster.protocol.messages.tails import OPEN_REQUESTS
 from cluster.protocol.records.journal import ClosingRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
@@ -38,7 +40,8 @@ class _Closing:
     topic: Topic
     proof: CloseRelay
     until_ms: int
-    confirmed: set[bytes] = field(default_factory=set)
+    confirmed: dict[bytes, bytes] = field(default_factory=dict)
+    """The boot id in each node's receipt."""
     sent_at_ms: dict[bytes, int] = field(default_factory=dict)
 
 
@@ -60,7 +63,7 @@ class ClosingHandler:
         if not isinstance(message.body, CloseReceipt):
             self._close(message, turn)
         elif closing := self._by_client.get(message.body.client, {}).get(header.request_id):
-            closing.confirmed.add(header.sender)
+            closing.confirmed[header.sender] = header.boot_id
             self._window(message.body.client, header.sender).answered(
                 header.request_id, turn.now.monotonic_ms
             )
@@ -77,13 +80,23 @@ class ClosingHandler:
 
     def observe(self, message: Message) -> None:
         """Note from a node's message that it is online, or that it still has a closed request open."""
-        if message.header.kind is Kind.HELLO:
+        if isinstance(message.body, Hello):
             self._is_pending = bool(self._by_client)
+            if (open_requests := OPEN_REQUESTS.get(message.body)) is not None:
+                self._forget_receipts(message.header, open_requests)
         elif isinstance(message.body, Verdict) and message.body.decision is not Decision.REFUSE:
             for closings in self._by_client.values():
                 if closing := closings.get(message.header.request_id):
-                    closing.confirmed.discard(message.header.sender)
+                    closing.confirmed.pop(message.header.sender, None)
                     self._is_pending = True
+
+    def _forget_receipts(self, hello: Header, open_requests: bytes) -> None:
+        """Forget what a node's earlier runs confirmed about requests that it has open again, as after a restore."""
+        for closings in self._by_client.values():
+            for request_id, closing in closings.items():
+                is_earlier = closing.confirmed.get(hello.sender) not in (None, hello.boot_id)
+                if is_earlier and may_include(open_requests, request_id):
+                    del closing.confirmed[hello.sender]
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Remember the proof in a new or replayed record."""

@@ -30,8 +30,10 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
 )
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.pending_ids import may_include
 from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
-from cluster.protocol.messages.states import ChangeState, StatusState
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.tails import PENDING_CHANGES
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import Terms, terms_of
@@ -48,9 +50,6 @@ MAX_VETOES = 64
 
 MAX_A_DAY = 8
 """The maximum number of announcements stored on disk per node in 24 hours."""
-
-REMINDERS = 3
-"""How often one run of a node is sent the veto of a change that it does not announce, before it may catch up."""
 
 _DAY_MS = 24 * 3_600_000
 
@@ -81,7 +80,6 @@ class PolicyForwarder:
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
         self._late_at_ms: dict[bytes, list[int]] = {}
         self._outcomes = Outcomes()
-        self._reminded_boots: dict[bytes, tuple[bytes | None, ...]] = {}
 
     def apply(self, entry: Body) -> None:
         """Update the announcements and vetoes from one record, either newly written or replayed at start."""
@@ -155,31 +153,28 @@ class PolicyForwarder:
             self._relay(message, node, turn)
 
     def remind(self, node: bytes, turn: Turn) -> None:
-        """Send a node that is catching up the vetoes of its changes, and its own ends in case it was restored."""
-        vetoes = (veto for (target, _, _), veto in self._vetoes.items() if target == node)
-        ends = self._outcomes.since(node, turn.now.wall_ms - OUTCOME_KEPT_MS)
-        for message in (*vetoes, *filter(_is_given_up, ends)):
+        """Send a node that is catching up the cancellations of its pending changes."""
+        for message in self._unread(node):
             self._relay(message, node, turn)
-        earlier = self._reminded_boots.get(node, ())
-        self._reminded_boots[node] = (*earlier, self._presence.boot_id(node))[-REMINDERS:]
 
     def has_backlog(self, node: bytes) -> bool:
-        """Return True if a node has yet to end a change that somebody has vetoed."""
-        pending = {
-            announced.terms.id for announced in self._announced.get(node, ()) if self._may_end(announced)
-        }
-        return any(
-            target == node and change_id in pending and not self._roster.has_left(who)
-            for target, change_id, who in self._vetoes
-        )
+        """Return True if a node has yet to end a change that was cancelled."""
+        return bool(self._unread(node))
 
-    def _may_end(self, announced: _Announced) -> bool:
-        """Return False if a change has ended, or its node was restored from before it and can never end it."""
-        boot_id = self._presence.boot_id(announced.terms.node)
-        was_reminded = self._reminded_boots.get(announced.terms.node, ()).count(boot_id) == REMINDERS
-        # Every run of a node announces all its pending changes.
-        is_forgotten = was_reminded and announced.letter.header.boot_id != boot_id
-        return announced.ended is None and not is_forgotten
+    def _unread(self, node: bytes) -> list[Message]:
+        """Return the vetoes of the changes in a node's `Hello`, and its own ends of them from before a restore."""
+        hello = self._presence.hello(node)
+        pending = None if hello is None else PENDING_CHANGES.get(hello)
+        vetoes = (
+            (change_id, veto)
+            for (target, change_id, who), veto in self._vetoes.items()
+            if target == node and not self._roster.has_left(who)
+        )
+        return [
+            message
+            for change_id, message in (*vetoes, *self._outcomes.given_up(node))
+            if hello is None or may_include(pending, change_id)
+        ]
 
     def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
         for node in (node for node in self._nodes if node != reader):
@@ -383,10 +378,6 @@ class PolicyForwarder:
 
 def _is_end(entry: ChangeAnnounced) -> bool:
     return header_of(entry.letter.letter).kind is Kind.POLICY_ENDED
-
-
-def _is_given_up(end: Message) -> bool:
-    return isinstance(end.body, PolicyEnded) and end.body.code != ChangeState.IN_FORCE
 
 
 def _size(announced: _Announced) -> int:

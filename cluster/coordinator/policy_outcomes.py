@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.policies import MAX_ANNOUNCED, PolicyEnded
+from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnnounced
 
 _DAY_MS = 24 * 3_600_000
@@ -40,6 +41,13 @@ class Outcomes:
     def find(self, node: bytes, change_id: bytes) -> Message | None:
         """Return the end of a node's change, or None."""
         return self._kept.get(node, {}).get(change_id, (0, None))[1]
+
+    def given_up(self, node: bytes) -> Iterator[tuple[bytes, Message]]:
+        """Yield the id and the end of each change that a node has ended without activating it."""
+        for change_id, (_, message) in self._kept.get(node, {}).items():
+            assert isinstance(message.body, PolicyEnded)
+            if message.body.code != ChangeState.IN_FORCE:
+                yield change_id, message
 
     def since(self, node: bytes, wall_ms: int) -> Iterator[Message]:
         """Yield the ends that a node has reported since a date."""

@@ -133,6 +133,12 @@ QUERY_OWN = Field(251, "ActivityQuery", "own", bool)
 OWN_SEEN: Field[tuple[int, ...]] = Field(253, "Activity", "seen_ms", tuple[int, ...])
 """The flag asks for the sender's own requests, newest first. The reply says when each entry was stored."""
 
+PENDING_CHANGES = Field(255, "Hello", "pending_changes", bytes)
+OPEN_REQUESTS = Field(257, "Hello", "open_requests", bytes)
+"""What a node that asks to catch up has not ended (`pending_ids`). A coordinator that ignores them never answers."""
+
+ADDRESS_OLD_COPY = Field(259, "AddressTaken", "is_old_copy", bool)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -160,6 +166,9 @@ FIELDS: tuple[Field[Any], ...] = (
     BOOKS_PAGED,
     QUERY_OWN,
     OWN_SEEN,
+    PENDING_CHANGES,
+    OPEN_REQUESTS,
+    ADDRESS_OLD_COPY,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -18,8 +18,7 @@ from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_message
-from cluster.protocol.messages.hello import REVISION
-from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
+from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.records.clocks import BootRecord, ClockRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -293,15 +292,14 @@ class Node(Handlers):
         is_urgent = self.channel_duties is not None and self.channel_duties.is_heartbeat_due()
         if is_urgent or self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
-                query_id = self.catch_up.query_for(coordinator)
-                turn.send(
-                    Kind.HELLO, coordinator, self._hello(turn), request_id=query_id, session_id=REVISION
-                )
+                self._send_hello(coordinator, turn)
             if self.heads.speaks:
                 self.beats.send(self.heads.deeds, turn, self.chain.tip)
             if self.channel_duties is not None:
                 self.channel_duties.repeat(turn)
             self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
+        for coordinator in self.catch_up.ready_to_ask():
+            self._send_hello(coordinator, turn)
         self.heads.grow(turn.stored)
         self.head = turn.head
         return turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
@@ -356,6 +354,11 @@ class Node(Handlers):
                 self.routers.remove(coordinator)
             if self.policies.payee_gate is not None:
                 self.policies.payee_gate.drop(coordinator)
+
+    def _send_hello(self, coordinator: bytes, turn: Turn) -> None:
+        changes = [pending.terms.id for pending in self.policies.own.pending.values()]
+        requests = [ticket.request_id for ticket in self.signing.tickets.live() if not ticket.closed]
+        self.catch_up.greet(coordinator, self._hello(turn), changes, requests, turn)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(

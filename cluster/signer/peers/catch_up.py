@@ -11,8 +11,10 @@ from dataclasses import dataclass
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.hello import CATCH_UP_REVISION
+from cluster.protocol.messages.hello import CATCH_UP_REVISION, REVISION, Hello
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
+from cluster.protocol.messages.pending_ids import with_ids
+from cluster.protocol.messages.tails import OPEN_REQUESTS, PENDING_CHANGES
 from cluster.protocol.records.clocks import CutOffRecord
 from cluster.protocol.records.log import Body
 from cluster.signer.judge.timekeeper import CLOCK_EVERY_MS
@@ -51,6 +53,8 @@ class CatchUp:
         """True on an air-gapped signer, whose bundle has all that the coordinator holds for it."""
         self._query_id = tagged_hash("assent/catch-up", boot_id)
         self._connections: dict[bytes, _Connection] = {}
+        self._can_answer: dict[bytes, bool] = {}
+        self._unasked: set[bytes] = set()
         self._last: Now | None = None
         self._is_caught_up = False
         self._awake_ms = 0
@@ -91,6 +95,7 @@ class CatchUp:
     def take_over(self, previous: CatchUp) -> None:
         """Go on where the same process stood before a change of the roster."""
         self._connections = previous._connections
+        self._can_answer = previous._can_answer
         self._last = previous._last
         self._is_caught_up = previous._is_caught_up
         self._awake_ms = previous._awake_ms
@@ -126,6 +131,30 @@ class CatchUp:
         is_read = link is not None and link.is_read
         return NO_ID if is_read or coordinator not in self._coordinators() else self._query_id
 
+    def greet(
+        self,
+        coordinator: bytes,
+        hello: Hello,
+        changes: Collection[bytes],
+        requests: Collection[bytes],
+        turn: Turn,
+    ) -> None:
+        """Send a `Hello`. If it asks to catch up, it lists this node's pending changes and open requests."""
+        query_id = self.query_for(coordinator)
+        self._unasked.discard(coordinator)
+        if query_id != NO_ID and (changes or requests):
+            if self._can_answer.get(coordinator):
+                hello = with_ids(hello, PENDING_CHANGES, changes)
+                hello = with_ids(hello, OPEN_REQUESTS, requests)
+            else:  # it may not read the lists, and a query without them would say that they are empty
+                query_id = NO_ID
+                self._unasked.add(coordinator)
+        turn.send(Kind.HELLO, coordinator, hello, request_id=query_id, session_id=REVISION)
+
+    def ready_to_ask(self) -> list[bytes]:
+        """Return the coordinators whose query waited for their revision, and can now be sent."""
+        return sorted(filter(self._can_answer.get, self._unasked))
+
     def heard(self, header: Header, now_ms: int) -> bool:
         """Note a coordinator's verified message. Return True if it begins a connection."""
         is_new = header.sender not in self._connections
@@ -133,6 +162,7 @@ class CatchUp:
         link.heard_ms = now_ms
         if header.kind is Kind.HELLO:
             is_older = int.from_bytes(header.session_id, "big") < CATCH_UP_REVISION
+            self._can_answer[header.sender] = not is_older
             has_lasted = is_older and now_ms - link.since_ms >= OLDER_COORDINATOR_MS
             link.is_read |= (
                 self.is_level(header.sender) if has_lasted else header.request_id == self._query_id

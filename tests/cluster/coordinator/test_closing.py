@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
+from worlds.absences import come_back, drop
 from worlds.company import Company
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.policed import FRIENDS, PolicedWorld
@@ -148,6 +149,53 @@ def test_a_node_that_was_offline_learns_it_from_a_restarted_coordinator() -> Non
     assert waiting.asking() == ["node2"]
     world.run(ms=2_000)
     assert waiting.asking() == []
+
+
+@pytest.mark.parametrize("other_requests", [0, 28])
+def test_a_restored_node_stays_behind_until_it_confirms_a_withdrawal_again(other_requests: int) -> None:
+    waiting = Waiting()
+    world = waiting.world
+    for number in range(other_requests):  # too many for a greeting to list
+        world.request(waiting.wallet, payment(waiting.wallet, label=f"other {number}"))
+    world.run(ms=5_000)
+    assert len(world.node("node2").questions(world.now)) == other_requests + 1
+    copied = len(world.seats["node2"].disk)
+    waiting.close()
+    world.stop("node2")
+    del world.seats["node2"].disk[copied:]
+    drop(world, lambda envelope: envelope.kind is Kind.CLOSE_RELAY)
+    come_back(world, "node2")
+    assert not world.node("node2").catch_up.may_ripen()
+    drop(world)
+    assert world.run(world.node("node2").catch_up.may_ripen, ms=6_000)
+    assert stored(world, "node2", ClosedRecord) == [WITHDRAWN]
+
+
+def test_a_restored_node_learns_again_that_the_others_refused() -> None:
+    waiting = Waiting()
+    world = waiting.world
+    copied = len(world.seats["node2"].disk)
+    for name in ("node0", "node1"):
+        world.answer(name, Answer(waiting.id, False))
+    world.run(ms=3_000)
+    world.stop("node2")
+    del world.seats["node2"].disk[copied:]
+    come_back(world, "node2")
+    assert stored(world, "node2", ClosedRecord) == [REFUSED_BY_OTHERS]
+
+
+def test_a_node_that_only_restarts_is_sent_no_withdrawal_again() -> None:
+    waiting = Waiting()
+    world = waiting.world
+    waiting.close()
+    world.request(waiting.wallet, payment(waiting.wallet, label="other"))
+    world.run(ms=11_000)
+    sent: list[Envelope] = []
+    drop(world, sent.append)
+    world.restart("node2")
+    world.run(ms=1_000)
+    assert world.node("node2").catch_up.may_ripen()
+    assert Kind.CLOSE_RELAY not in {envelope.kind for envelope in sent}
 
 
 def test_lost_messages_are_resent_until_they_are_confirmed_and_no_longer() -> None:

@@ -10,13 +10,15 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorl
 
 from cluster.admin.member_verbs import members_at
 from cluster.admin.policies import own_change
-from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.messages.codec import stored_message
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.peers.catch_up import OLDER_COORDINATOR_MS, PATIENCE_MS
 
 LOOSER = COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 2btc").partition("\ntests:")[0] + "\n"
 DELAYED = HEAD.replace("then: approve", "then: {wait: {delay: 1h, cancel: [guard]}}")
+ASKS_WITH_ROLE = HEAD.replace("then: approve", "then: ask") + "    quorum: {roles: [role2], or_after: 1h}\n"
 
 
 def to_do(world):
@@ -195,6 +197,61 @@ def test_a_veto_keeps_a_node_behind_only_while_it_has_the_change(is_forgotten):
     assert world.node("node0").catch_up.may_ripen() == is_forgotten
 
 
+@pytest.mark.parametrize("story", ["restarted", "restored", "never announced"])
+def test_a_veto_holds_while_greetings_arrive_and_all_about_the_change_is_lost(story):
+    world = ChangingWorld(WITH_NODES)
+    world.run(ms=25_000)
+    copied_coordinator = len(world.seats["coord"].disk)
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    world.decide("node1", change_id, True)
+    copied = len(world.seats["node0"].disk)
+    if story != "restored":
+        world.stop("node0")
+    if story == "never announced":
+        world.stop("coord")
+        del world.seats["coord"].disk[copied_coordinator:]
+        come_back(world, "coord")
+    world.decide("node2", change_id, False)
+    if story == "restored":
+        world.stop("node0")
+        del world.seats["node0"].disk[copied:]
+    world.advance(3 * DAY_MS)
+    drop(world, lambda envelope: envelope.kind in {Kind.POLICY_CHANGE, Kind.POLICY_RELAY})
+    come_back(world, "node0")
+    world.run(ms=15_000)
+    assert world.limit() == "50_000sat"
+    assert to_do(world) == ["catch-up"]
+    drop(world)
+    assert world.run(world.node("node0").catch_up.may_ripen, ms=11_000)
+    assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
+
+
+def test_the_veto_of_a_forgotten_change_does_not_delay_a_node_with_another_change():
+    world = ChangingWorld(WITH_NODES)
+    world.run(ms=11_000)
+    copied = len(world.seats["node0"].disk)
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    world.stop("node0")
+    world.decide("node2", change_id, False)
+    del world.seats["node0"].disk[copied:]
+    come_back(world, "node0")
+    world.loosen(policy=WITH_NODES)
+    world.restart("node0")
+    assert world.run(world.node("node0").catch_up.may_ripen, ms=1_000)
+
+
+@pytest.mark.parametrize("revision", [9, 10])
+def test_an_older_coordinator_is_sent_no_list_of_pending_changes(revision, monkeypatch):
+    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32))
+    world = ChangingWorld()
+    world.loosen()
+    sent = []
+    drop(world, sent.append)
+    come_back(world, "node0")
+    hellos = (SignedMessage(it.letter, it.signature) for it in sent if it.kind is Kind.HELLO)
+    assert any(stored_message(hello).body.ext for hello in hellos) == (revision == 10)
+
+
 def test_a_change_that_ended_without_a_connection_is_not_listed_as_pending():
     world = ChangingWorld(WITH_PEOPLE)
     change_id = world.loosen(policy=WITH_PEOPLE).terms.id
@@ -287,6 +344,25 @@ def test_an_answer_from_before_a_sleep_does_not_count(clock):
 
 
 # Payments.
+
+
+@pytest.mark.parametrize(
+    ("policy", "module"),
+    [(DELAYED, "deciding"), (ASKS_WITH_ROLE, "role_waits")],
+    ids=["delay", "role"],
+)
+def test_the_report_of_catching_up_does_not_depend_on_the_wording(policy, module, monkeypatch):
+    monkeypatch.setattr(f"policy.judging.{module}.NOT_CAUGHT_UP", "it is behind")
+    world = MemberWorld(policy, people={"bob": ("guard",)})
+    wallet = world.make_wallet()
+    world.stop("node2")
+    view = world.request(wallet, payment(wallet), life_ms=DAY_MS)
+    world.settle(11_000)
+    ticket = world.node("node0").ticket(view.subject.request_id)
+    assert CATCHING_UP not in ticket.judgement.reports
+    never_confirm(world)
+    world.wait(2 * HOUR_MS)
+    assert CATCHING_UP in ticket.judgement.reports
 
 
 @pytest.mark.parametrize("is_cancelled", [True, False])
