@@ -28,6 +28,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, marked
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
@@ -264,7 +265,10 @@ class PhoneWalletService:
             assert wallet.ledger.party is not None  # the service runs on a client
             wallet.sync()
             new = hand_out_address(wallet.ledger.party, wallet, for_device=True)
-            taken = payloads.AddressTaken(new.index, reports.short(new.theft or new.warning))
+            warning = reports.short("; ".join(filter(None, (new.theft, new.warning))))
+            taken = marked(
+                payloads.AddressTaken(new.index, warning), ADDRESS_OLD_COPY, is_set=new.is_old_copy
+            )
             self._addresses.update(wallet, device, wish.token, taken)
             self._handed_to(wallet, device).append(new.index)
             if wish.label:

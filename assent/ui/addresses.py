@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.addresses.addresses import NewAddress, process_address
+from assent._client.addresses.addresses import process_address
 from assent._client.members.boards import known_board
 from assent.ui.node_seat import NodeSeat
 from assent.ui.own_service import OwnService
@@ -17,8 +17,8 @@ from cluster.errors import ClusterError
 from cluster.features.phone.device.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY
 from cluster.protocol.requests.wallet_payloads import (
-    OLD_COPY,
     AddressTaken,
     GetToken,
     LabelAddress,
@@ -40,16 +40,20 @@ class Addresses:
     def new(self, name: str) -> Facts:
         """Hand out a receive address, and return its index. It `is_unsafe` if a stolen node has a share."""
         if isinstance(self.service, OwnService):
-            taken: NewAddress | AddressTaken = self.service.new_address(name)
+            new = self.service.new_address(name)
+            index = new.index
+            is_old_copy = new.is_old_copy
         else:
             token = ask(self.service, name, GetToken(), Token).token
             taken = ask(self.service, name, TakeAddress(token), AddressTaken)
+            index = taken.index
+            is_old_copy = bool(ADDRESS_OLD_COPY.get(taken))
         theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
         return {
-            "index": taken.index,
+            "index": index,
             "is_reserved": True,
             "is_unsafe": bool(theft),
-            "is_old_copy": taken.warning.startswith(OLD_COPY),
+            "is_old_copy": is_old_copy,
         }
 
     def shown(self, request: GetAddress) -> Facts:

@@ -10,6 +10,7 @@ from worlds.homely import AT_NODE, PASS
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE
 
+from assent._client.held_programs import Hold, HoldReason
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.sessions import Sessions
@@ -231,6 +232,15 @@ def test_an_address_is_new_and_derived_here(partner):
     assert (theirs["index"], theirs.keys()) == (mine["index"] + 1, mine.keys())
     partner.lies(TakeAddress, lambda wish: AddressTaken(2**30))
     assert partner("receive", fails=2)["error"]["code"] == "index-beyond-gap"
+
+
+def test_a_theft_does_not_hide_that_an_address_is_from_an_old_copy(partner, monkeypatch):
+    hold = Hold("vault", HoldReason.UNRECORDED_SPEND)
+    monkeypatch.setattr("assent._client.addresses.addresses.hold_of", lambda *_: hold)
+    monkeypatch.setattr("assent._client.addresses.addresses._theft", lambda *_: "a node was stolen")
+    partner("receive")
+    assert "stolen" in partner.said
+    assert "old copy" in partner.said
 
 
 def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):

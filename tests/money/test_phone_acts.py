@@ -311,7 +311,9 @@ def test_the_history_calls_a_payment_by_its_payee_or_note_but_not_for_the_termin
     assert {entry.label for entry in listed.history} == {""}
 
 
-def test_a_phone_learns_that_an_address_is_from_an_old_copy(app, monkeypatch):
+@pytest.mark.parametrize("theft", ["", "a node was stolen"])
+def test_a_phone_learns_that_an_address_is_from_an_old_copy(app, monkeypatch, theft):
+    monkeypatch.setattr("assent._client.addresses.addresses._theft", lambda *_: theft)
     assert not app.act("new-address", wallet="vault")["is_old_copy"]
     hold = Hold("vault", HoldReason.UNRECORDED_SPEND)
     monkeypatch.setattr("assent._client.addresses.addresses.hold_of", lambda *_: hold)

@@ -32,7 +32,6 @@ from cluster.protocol.messages.tails import ADDRESS_TOKEN, TAIL_REVISION, TOKEN_
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.protocol.records.tokens import TokenRecord
-from cluster.protocol.requests.wallet_payloads import OLD_COPY
 from taproot import RECEIVE, PublicWallet, WalletPath
 
 __all__ = [
@@ -61,12 +60,14 @@ class NewAddress(Struct, frozen=True):
     `warning` is "" if the wallet was synced with the chain first, and the client is not held as an old copy.
     Otherwise it says what is not known.
     `theft` is "" unless a stolen node has a share, and then says not to pay into the wallet.
+    `is_old_copy` is True if the client is held as an old copy, which may have handed out this address before.
     """
 
     address: str
     index: int
     warning: str = ""
     theft: str = ""
+    is_old_copy: bool = False
 
 
 def hand_out_address(
@@ -329,8 +330,9 @@ def _check_token_has_some_left(party: Party, entry: Proposed, book: WalletDb, to
 def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
     index = _next_index(party, entry, book)
     address = _record(party, entry, book, index)
-    warning = "; ".join(filter(None, (_old_copy_warning(party, entry), _warning(book, why_unsynced))))
-    return NewAddress(address, index, warning, _theft(party, entry))
+    old_copy = _old_copy_warning(party, entry)
+    warning = "; ".join(filter(None, (old_copy, _warning(book, why_unsynced))))
+    return NewAddress(address, index, warning, _theft(party, entry), is_old_copy=bool(old_copy))
 
 
 def _old_copy_warning(party: Party, entry: Proposed) -> str:
@@ -338,7 +340,7 @@ def _old_copy_warning(party: Party, entry: Proposed) -> str:
     if hold is None or hold.reason is HoldReason.NO_HISTORY:
         return ""
     return (
-        f"{OLD_COPY}, and may have given this address to somebody else; "
+        "the client seems to be an old copy, and may have given this address to somebody else; "
         "run `assent service resume` there, and take another"
     )
 

@@ -14,7 +14,7 @@ from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, UsageError, one_line
-from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
@@ -92,7 +92,7 @@ def take_address(service: ServiceConnection, label: str) -> NewAddress:
     token = service.ask(GetToken(), Token).token
     taken = service.ask(TakeAddress(token, label), AddressTaken)
     address, index = process_address(service.node.datadir, service.wallet.charter.name, taken.index)
-    return NewAddress(address, index, one_line(taken.warning))
+    return NewAddress(address, index, one_line(taken.warning), is_old_copy=bool(ADDRESS_OLD_COPY.get(taken)))
 
 
 def _entry(shown: TransactionShown, payment: PaymentInfo | None) -> HistoryEntry:

@@ -21,9 +21,6 @@ MAX_QUOTES = 4
 MAX_LISTED = 1_000
 """The most payments, and the most transactions, in one answer."""
 
-OLD_COPY = "the client seems to be an old copy"
-"""How the warning about an address begins if its client is held as one. Screens recognise it, so it must not change."""
-
 Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
 SignedSats = Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
 Seconds = Annotated[int, Meta(ge=0, le=2**36)]

@@ -23,6 +23,7 @@ from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Request
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
@@ -35,7 +36,6 @@ from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
-    OLD_COPY,
     Accepted,
     AddressTaken,
     ConfirmDraft,
@@ -110,7 +110,7 @@ class Paying(Drafting):
         wallet = called(name, self.running.wallets)
         _, token = await self._first.ask(wallet, GetToken(), Token)
         _, taken = await self._first.ask(wallet, TakeAddress(token.token), AddressTaken)
-        return {"index": taken.index, "is_reserved": True, "is_old_copy": taken.warning.startswith(OLD_COPY)}
+        return {"index": taken.index, "is_reserved": True, "is_old_copy": bool(ADDRESS_OLD_COPY.get(taken))}
 
     async def payment_link(self, name: str, index: int, amount: str, label: str) -> Facts:
         """Return a link for the receive address at `index`, and have the first device store its label."""
