@@ -7,11 +7,10 @@ import time
 from assent._client.activity import TimedQuestion
 from assent._client.held_programs import Hold, HoldReason, hold_of
 from assent._client.hold.review import held_payments
-from assent._client.lost_requests import find_lost_requests
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import has_unfinished_swaps
-from assent._client.payments.missed_requests import ask_for_missed, record_missed
+from assent._client.payments.missed_requests import ask_for_missed
 from assent._client.service_config import service_file
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
@@ -27,11 +26,12 @@ _LONGEST_UNHEARD_S = 300.0
 _NODE_WAIT_S = 10.0
 """How long the queue waits for the node beside the client, which may start at the same time. Others can sign."""
 
-_NO_ANSWER = "no coordinator has said whether this client has missed payments, so the queue waits"
+_ALL_WAIT_S = 300.0
+"""How long a queue from before the start waits for every coordinator. A dead one must not stop it for good."""
 
 
 class HoldWatch:
-    """Asks at the start of a wallet's worker, and again until a coordinator and the node beside have answered."""
+    """Asks at the start of a wallet's worker, and again until the coordinators and the node beside have answered."""
 
     def __init__(self, client: ClientSession, wallet: SyncedWallet) -> None:
         self._client = client
@@ -44,6 +44,8 @@ class HoldWatch:
         self._is_node_sure = False
         self._has_tried = False
         self._node_awaited_until = time.monotonic() + _NODE_WAIT_S
+        has_queue = wallet.ledger.index.queue.has_waiting()
+        self._all_awaited_until = time.monotonic() + (_ALL_WAIT_S if has_queue else 0)
         self.is_held = False
 
     @property
@@ -58,13 +60,14 @@ class HoldWatch:
             return True
         if (ledger.has_asked and self._is_node_sure) or not self._retry.is_due:
             return False
-        if self.is_first and self._has_urgent_work(state):
+        if self.is_first and self.has_urgent_work(state):
             self._retry.postpone()
             return False
         awaits_node = time.monotonic() < self._node_awaited_until
+        awaits_all = time.monotonic() < self._all_awaited_until
         client = None if ledger.has_asked else self._client
         self._is_node_sure = ask_for_missed(
-            client, self._wallet, awaits_node=awaits_node, timed=self._question
+            client, self._wallet, awaits_node=awaits_node, awaits_all=awaits_all, timed=self._question
         )
         self._retry.postpone()
         if client is not None and ledger.has_asked:
@@ -72,20 +75,29 @@ class HoldWatch:
         self._has_tried = self._is_node_sure or not awaits_node
         self._is_blocked = not (ledger.has_asked or awaits_node) and ledger.index.queue.has_waiting()
         if self._is_blocked:
-            error = PeerError(_NO_ANSWER, code="coordinator-unreachable")
+            error = PeerError(self._why_blocked(), code="coordinator-unreachable")
             self._retry.report(self._wallet.progress, ServiceTrouble.of("the queue", error))
         return True
+
+    def _why_blocked(self) -> str:
+        unheard = sorted(self._question.unheard or ())
+        if not 0 < len(unheard) < len(self._client.party.need_roster().coordinators):
+            return "no coordinator has said whether this client has missed payments, so the queue waits"
+        return (
+            f"{', '.join(unheard)} did not say whether this client has missed payments, "
+            f"so the queue waits for up to {_ALL_WAIT_S / 60:.0f} minutes after the start"
+        )
 
     def _ask_unheard(self) -> bool:
         """Ask again before the queue drafts, if a coordinator was off or silent. It may alone know a lost request."""
         ledger = self._wallet.ledger
         if not (self._question.unheard and self._unheard_retry.is_due and ledger.index.queue.has_waiting()):
             return False
-        record_missed(ledger, find_lost_requests(self._client, self._wallet, self._question))
+        ask_for_missed(self._client, self._wallet, timed=self._question)
         self._unheard_retry.postpone()
         return True
 
-    def _has_urgent_work(self, state: PaymentState) -> bool:
+    def has_urgent_work(self, state: PaymentState) -> bool:
         """Return True for a rescue, refund, cancellation or claim, which gets a round before the first question."""
         book = self._wallet.book
         races = any(p.has_given_inputs or (p.stop is not None and state.wanted(p)) for p in state.holders())

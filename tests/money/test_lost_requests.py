@@ -11,6 +11,7 @@ from worlds.two_offices import Offices
 
 from assent._client.held_programs import hold_of
 from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
+from assent._client.payments.missed_requests import ask_for_missed
 from assent.service.holding import HoldWatch
 from cluster.admin.node_queries import NodeQueries
 from cluster.protocol.messages.kinds import NO_ID
@@ -102,3 +103,48 @@ def test_a_coordinator_that_was_silent_at_the_start_is_asked_again(alone, monkey
         alone.world.hook = lambda envelope: [envelope]
         watch.ask(ledger.state())
         assert hold_of(ledger.client_wallets(), ledger.wallet_id).reason == "unrecorded-request"
+
+
+@pytest.fixture
+def restored(alone, monkeypatch) -> Offices:
+    """The service runs, and only a silent coordinator knows the payment that the client has missed."""
+    alone.signed(0, 30_000, by="client")
+    alone.silence("coord")
+    clock = SimpleNamespace(monotonic=lambda: alone.world.now.monotonic_ms / 1000)
+    for module in ("holding", "retrying"):
+        monkeypatch.setattr(f"assent.service.{module}.time", clock)
+    monkeypatch.setattr("assent._client.node_activity.node_beside", lambda _: None)
+    monkeypatch.setattr("assent._client.payments.missed_requests._service_run", lambda _: "run")
+    return alone
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_an_old_queue_waits_five_minutes_for_a_silent_coordinator(restored, returns):
+    restored.queue("19")
+    with restored.opened() as (client, wallet):
+        ledger, watch, events = wallet.ledger, HoldWatch(client, wallet), []
+        wallet.progress = events.append
+        for pause_ms in (270_000, 15_000 if returns else 30_000):
+            assert watch.ask(ledger.state()) and not ledger.has_asked
+            restored.world.advance(pause_ms)
+        assert [event.code for event in events] == ["coordinator-unreachable"]
+        if returns:
+            restored.silence("relay")  # its earlier answer still counts
+        assert watch.ask(ledger.state()) and ledger.has_asked
+        assert (hold_of(ledger.client_wallets(), ledger.wallet_id) is not None) == returns
+
+
+@pytest.mark.parametrize("asker", ["command", "worker"])
+def test_whoever_comes_next_in_a_run_of_the_service_asks_the_silent_coordinator(restored, asker):
+    for key in ("20", "21"):  # what is queued after the start waits for no second coordinator
+        with restored.opened() as (client, wallet):
+            assert HoldWatch(client, wallet).ask(wallet.ledger.state()) and wallet.ledger.has_asked
+        restored.queue(key)
+    restored.world.restart("client")  # a real search ends with its connection
+    restored.silence()
+    with restored.opened() as (client, wallet):
+        if asker == "command":
+            ask_for_missed(client, wallet)
+        else:
+            HoldWatch(client, wallet).ask(wallet.ledger.state())
+        assert hold_of(wallet.ledger.client_wallets(), wallet.ledger.wallet_id) is not None

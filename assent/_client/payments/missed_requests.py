@@ -14,36 +14,53 @@ from taproot import CHANGE
 
 __all__ = ["ask_for_missed", "record_missed"]
 
+_PARTLY = " partly"
+"""Marks a run of the service that has gone on without some answer, so that its later workers ask but do not wait."""
+
 
 def ask_for_missed(
     client: ClientSession | None,
     wallet: SyncedWallet,
     *,
     awaits_node: bool = False,
+    awaits_all: bool = False,
     timed: TimedQuestion | None = None,
 ) -> bool:
     """Ask, and hold the client if it has missed anything. Return False if asking the node again may tell more.
 
     Without `client`, only the node is asked. `ledger.has_asked` is set once a coordinator has answered and, with
-    `awaits_node`, the node knows whether its own data is the latest.
+    `awaits_node`, the node knows whether its own data is the latest. With `awaits_all`, every coordinator must have
+    answered, unless this run of the service has already gone on without one.
     """
     ledger, run = wallet.ledger, _service_run(wallet.ledger)
     is_viewer = ledger.party is None or ledger.party.config.role != "client"
-    # No folder is restored under a running service, so one whole answer serves all processes until it stops.
-    if is_viewer or (
-        client is not None and run and wallet.book.rows("SELECT 1 FROM asked_in WHERE run = ?", run)
-    ):
+    # No folder is restored under a running service, so the answers of all serve all processes until it stops.
+    if is_viewer or (client is not None and _is_noted(wallet, run)):
         ledger.has_asked = True
+        if timed is not None:
+            timed.unheard = frozenset()
         return True
     lost = find_lost_requests(client, wallet, timed)
     record_missed(ledger, lost)
     is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
-    ledger.has_asked |= bool(lost.answered) and (is_node_sure or not awaits_node)
-    # Only the service goes on asking a silent coordinator.
-    if run and lost.answered and is_node_sure and (timed is not None or not lost.silent):
+    has_all = not (lost.silent if timed is None or timed.unheard is None else timed.unheard)
+    has_enough = has_all or (bool(lost.answered) and (not awaits_all or _is_noted(wallet, run + _PARTLY)))
+    ledger.has_asked |= has_enough and (is_node_sure or not awaits_node)
+    if run and has_all and is_node_sure:
+        _note(wallet, run)
+    elif run and has_enough and timed is not None:
+        _note(wallet, run + _PARTLY)
+    return is_node_sure
+
+
+def _is_noted(wallet: SyncedWallet, run: str) -> bool:
+    return bool(run and wallet.book.rows("SELECT 1 FROM asked_in WHERE run = ?", run))
+
+
+def _note(wallet: SyncedWallet, run: str) -> None:
+    if not _is_noted(wallet, run):
         with wallet.book.writing() as db:
             db.execute("REPLACE INTO asked_in VALUES (1, ?)", (run,))
-    return is_node_sure
 
 
 def _service_run(ledger: Ledger) -> str:
