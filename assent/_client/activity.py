@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
@@ -87,18 +87,20 @@ def fetch_activity(
     *,
     is_mined: Callable[[bytes], bool] = lambda _: False,
     is_urgent: bool = False,
+    meanwhile: Callable[[], None] | None = None,
 ) -> WalletActivity:
     """Return the verified requests of the wallet's other clients, and warn if no coordinator lists them.
 
     If there has only ever been one client, nothing is sent. `is_mined` gets a raw signed transaction, and returning
     True leaves out its request, which saves verifying it. With `is_urgent`, the first whole list is enough, and
-    further pages do not extend the wait.
+    further pages do not extend the wait. `meanwhile` is called again and again until the result is ready.
     """
     roster = client.party.need_roster()
     if not roster.has_had_several_clients:
         return WalletActivity((), is_complete=True)
     search = None
     with suppress(AuthenticationError, PeerError), client.line() as connection:
+        connection.meanwhile = meanwhile
         search, step = connection.client.look_at_activity(wallet.wallet_id, system_clock(), os.urandom(32))
         connection.send(step)
         _wait(connection, search, is_urgent=is_urgent)
@@ -110,7 +112,9 @@ def fetch_activity(
         entry for entry in search.entries if entry.final is None or not is_mined(entry.final.transaction)
     ]
     return WalletActivity(
-        verified(entries, wallet, roster, {}), bool(search.complete), _silent(roster, search.complete)
+        verified(entries, wallet, roster, {}, meanwhile),
+        bool(search.complete),
+        _silent(roster, search.complete),
     )
 
 
@@ -119,6 +123,7 @@ def fetch_own_requests(
     wallet: Wallet,
     is_lost: Callable[[bytes], bool],
     timed: TimedQuestion | None = None,
+    meanwhile: Callable[[], None] | None = None,
 ) -> WalletActivity:
     """Return the verified on-chain requests that the coordinators list as this client's, if their ids are `is_lost`.
 
@@ -129,6 +134,7 @@ def fetch_own_requests(
     earlier = None if timed is None else timed.unfinished
     is_unfinished = earlier is not None
     with suppress(AuthenticationError, PeerError), client.line() as connection:
+        connection.meanwhile = meanwhile
         search, step = connection.client.look_for_own_requests(
             wallet.wallet_id, is_lost, system_clock(), os.urandom(32), earlier
         )
@@ -141,7 +147,7 @@ def fetch_own_requests(
     if timed is not None:
         timed.unfinished = search if is_unfinished else None
         timed.unheard = frozenset(silent) if timed.unheard is None else timed.unheard.intersection(silent)
-    requests = verified(search.entries, wallet, roster, search.seen_ms)
+    requests = verified(search.entries, wallet, roster, search.seen_ms, meanwhile)
     return WalletActivity(
         tuple(request for request in requests if not is_order(request.subject.psbt)),
         bool(search.complete) and not is_unfinished,
@@ -155,16 +161,27 @@ def scanned_wallet(wallet: SyncedWallet) -> Wallet:
 
 
 def verified(
-    entries: Iterable[ActivityEntry], wallet: Wallet, roster: Roster, seen_ms: Mapping[bytes, int]
+    entries: Iterable[ActivityEntry],
+    wallet: Wallet,
+    roster: Roster,
+    seen_ms: Mapping[bytes, int],
+    meanwhile: Callable[[], None] | None = None,
 ) -> tuple[ListedRequest, ...]:
     """Return the valid requests among `entries`. No time from `seen_ms` is taken beyond now, or the signed expiry."""
+
+    def in_turn() -> Iterator[ActivityEntry]:
+        for entry in entries:
+            if meanwhile is not None:
+                meanwhile()
+            yield entry
+
     now_ms = system_clock().wall_ms
     return tuple(
         replace(
             request,
             seen_ms=min(seen_ms.get(request.subject.request_id, now_ms), request.expires_at_ms, now_ms),
         )
-        for request in read_activity(entries, wallet, roster, now_ms)
+        for request in read_activity(in_turn(), wallet, roster, now_ms)
     )
 
 

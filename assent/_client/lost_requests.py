@@ -48,9 +48,15 @@ def find_lost_requests(
 
     listed = WalletActivity((), is_complete=False, silent=tuple(entry.name for entry in roster.coordinators))
     if client is not None:
-        listed = fetch_own_requests(client, scanned, is_lost, timed)
-    node = ask_own_node(party, ledger.wallet_id, lambda request_id, _: is_lost(request_id), own=True)
-    requests = [*listed.requests, *verified(node.entries, scanned, roster, node.seen_ms)]
+        listed = fetch_own_requests(client, scanned, is_lost, timed, wallet.meanwhile)
+    node = ask_own_node(
+        party,
+        ledger.wallet_id,
+        lambda request_id, _: is_lost(request_id),
+        own=True,
+        meanwhile=wallet.meanwhile,
+    )
+    requests = [*listed.requests, *verified(node.entries, scanned, roster, node.seen_ms, wallet.meanwhile)]
     requests.sort(key=lambda request: request.transaction is not None)  # the last one of each id counts
     own = {it.subject.request_id: it for it in requests if it.subject.client == party.part.identity}
     lost: list[ListedRequest] = []

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from functools import partial
+from typing import TypeVar
 
 from assent._client.members.known import node_beside
 from assent.node import Node
@@ -19,6 +21,9 @@ __all__ = ["NodeActivity", "NodeAnswer", "ask_own_node"]
 
 _WAIT_S = 1.0
 _MAX_FETCHES = 16
+_TURN_S = 0.1
+
+_Reply = TypeVar("_Reply")
 
 
 class NodeAnswer(Enum):
@@ -58,16 +63,18 @@ def ask_own_node(
     *,
     own: bool,
     is_brief: bool = False,
+    meanwhile: Callable[[], None] | None = None,
 ) -> NodeActivity:
     """Return the requests of this client if `own`, and otherwise those of the others.
 
     `is_wanted` gets a request's id, and its txid or empty bytes if it is unsigned. `is_brief` waits a quarter as long.
+    `meanwhile` is called again and again while a reply is awaited.
     """
     activity = NodeActivity()
     try:
         if (datadir := node_beside(party.datadir)) is not None:
             query = ListRecent(wallet_id, party.part.identity, own)
-            _ask(Node(datadir), query, is_wanted, activity, _WAIT_S / 4 if is_brief else _WAIT_S)
+            _ask(Node(datadir), query, is_wanted, activity, _WAIT_S / 4 if is_brief else _WAIT_S, meanwhile)
     except (ClusterError, BadMessage, ValueError) as error:
         activity.has_timed_out = isinstance(error, Waiting)
         if activity.answer is not NodeAnswer.QUARANTINED:
@@ -81,11 +88,12 @@ def _ask(
     is_wanted: Callable[[bytes, bytes], bool],
     activity: NodeActivity,
     wait_s: float,
+    meanwhile: Callable[[], None] | None,
 ) -> None:
     try:
-        listed = node._call(query, wait_s)
+        listed = _reply_to(partial(node._call, query, wait_s), meanwhile)
     except UsageError:  # a process of release 14 lists nothing
-        heads = node._call(GetStatus(), wait_s).heads
+        heads = _reply_to(partial(node._call, GetStatus(), wait_s), meanwhile).heads
         activity.note_check(
             None if heads.quarantine is None else heads.quarantine.since_ms, is_settled=heads.settled
         )
@@ -96,8 +104,21 @@ def _ask(
             activity.seen_ms[bytes.fromhex(request_id)] = at_ms
     for _ in range(_MAX_FETCHES if activity.seen_ms else 0):
         missing = activity.seen_ms.keys() - {entry.request_id for entry in activity.entries}
-        reply = node._call(FetchRecent(query.wallet_id, b"".join(missing)), wait_s)
+        fetch = FetchRecent(query.wallet_id, b"".join(missing))
+        reply = _reply_to(partial(node._call, fetch, wait_s), meanwhile)
         activity.entries += (decode(bytes.fromhex(entry), ActivityEntry) for entry in reply.entries)
         if not reply.more:
             break
     activity.is_complete = True
+
+
+def _reply_to(call: Callable[[], _Reply], meanwhile: Callable[[], None] | None) -> _Reply:
+    if meanwhile is None:
+        return call()
+    from concurrent.futures import ThreadPoolExecutor, wait  # imported late: only the service needs it
+
+    with ThreadPoolExecutor(1) as thread:
+        reply = thread.submit(call)
+        while not wait([reply], _TURN_S).done:
+            meanwhile()
+        return reply.result()

@@ -108,6 +108,8 @@ class SyncedWallet:
     """The monotonic times before which the own node is not asked for other clients' payments: for a plan or reply."""
     glanced: set[bytes] = field(default_factory=set)
     """The txids that the node listed at the last glance, which need not be verified again."""
+    meanwhile: Callable[[], None] | None = None
+    """Takes the urgent steps of this thread while it waits for a coordinator's or the node's list of requests."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

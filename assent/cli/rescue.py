@@ -180,7 +180,7 @@ def rescue(
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     phones = _phone_access(datadir.network, listen, door, certificate, key, page)
     asker = _node_of(datadir, listen) if as_node else datadir
-    rescued = wallet_to_rescue(datadir, wallet)
+    rescued = wallet_to_rescue(datadir, wallet, needs_address=not to)
     report_channel_wallets(datadir, rescued.name, progress)
     listener = _Listener(call, asker, rescued, listen, phones, timeout_s)
     if psbt_file is not None:

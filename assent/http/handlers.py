@@ -128,6 +128,8 @@ class Handlers:
         self._host = WalletThread(progress, datadir, "invoices", _MOST_QUEUED)
         self._loops, self._loop_config = WalletThread(progress, datadir, "loop-outs", _MOST_SLOW), loop_out
         self._links = WalletThread(progress, datadir, "links", _MOST_QUEUED)
+        self._withdrawals = WalletThread(progress, datadir, "withdrawals", _MOST_QUEUED)
+        self._cancellations = WalletThread(progress, datadir, "cancellations", _MOST_SLOW)
         self._exporter = Exporter(progress, datadir, _MOST_SLOW)
         self._intake = Intake(self._writes, self._client.authority)
 
@@ -147,7 +149,7 @@ class Handlers:
         """Close the wallets and end the threads."""
         self._commits.close()
         with_wallets = [self._writes, self._reads, self._coins, self._chain, self._host, self._loops]
-        with_wallets += self._links, *self._exporter.threads
+        with_wallets += self._links, self._withdrawals, self._cancellations, *self._exporter.threads
         for wallets in with_wallets:
             wallets.close()
         others = (self._checking, self._monitoring, self._channels.thread)
@@ -247,10 +249,10 @@ class Handlers:
         info = await self._reads.run(holder, call.token, lambda w: listed_with_id(w, call.payment_id))
         return Reply(bodies.StoredPayment(_shown_to(call.token, info)))
 
-    async def _holder(self, call: Call[_Input]) -> str:
+    async def _holder(self, call: Call[_Input], thread: WalletThread | None = None) -> str:
         """Return the wallet of the payment in the path. A repeated key may have returned that of another wallet."""
         find = partial(wallet_with_id, token=call.token, payment_id=call.payment_id)
-        return await self._reads.run(call.wallet, call.token, find) or call.wallet
+        return await (thread or self._reads).run(call.wallet, call.token, find) or call.wallet
 
     async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
         """Store a replacement at a higher fee rate."""
@@ -273,16 +275,18 @@ class Handlers:
             )
             return change_payment(planner, self._client.authority(wallet), call.token)
 
-        holder = await self._holder(call)
+        # Other calls make the shared threads wait for a coordinator's or the node's list of requests.
+        is_urgent = role is Role.CANCEL
+        offline = self._withdrawals if is_urgent else self._writes
+        online = self._cancellations if is_urgent else self._chain
+        holder = await self._holder(call, offline if is_urgent else None)
         try:
-            info = await self._writes.run(holder, call.token, change)
+            info = await offline.run(holder, call.token, change)
         except ChainError as error:
             if error.code != "backend-unreachable":
                 raise
-            info = await self._chain.run(
-                holder,
-                call.token,
-                lambda wallet: change(self._client.synced(wallet, is_urgent=role is Role.CANCEL)),
+            info = await online.run(
+                holder, call.token, lambda wallet: change(self._client.synced(wallet, is_urgent=is_urgent))
             )
         return Reply(_with_outcome(info, call.token))
 

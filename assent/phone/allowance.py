@@ -7,6 +7,7 @@ a stolen device could otherwise keep the first device from paying.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from threading import Lock
 
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused
@@ -34,12 +35,14 @@ class Allowance:
     """The transactions that each device has had stored lately. A restart forgets them."""
 
     _uses: dict[str, list[_Use]] = field(default_factory=dict)
+    _lock: Lock = field(default_factory=Lock)
 
     def check(self, wallet: SyncedWallet, device: str) -> None:
         """Raise Refused if `device` may not have another transaction requested now."""
         since_ms = wallet.ledger.now_ms() - FAILED_WINDOW_MS
-        recent = (use for use in self._uses.get(device, ()) if use.at_ms > since_ms)
-        uses = self._uses[device] = [use for use in recent if not _is_signed(wallet, use.txid)]
+        with self._lock:
+            recent = (use for use in self._uses.get(device, ()) if use.at_ms > since_ms)
+            uses = self._uses[device] = [use for use in recent if not _is_signed(wallet, use.txid)]
         if sum(use.count for use in uses) >= MAX_UNSIGNED_PER_HOUR:
             raise Refused(
                 f"too many transactions from {device} went unsigned in the last hour; wait, or use the first device",
@@ -48,11 +51,12 @@ class Allowance:
 
     def add(self, device: str, attempt: AttemptRecord) -> None:
         """Count a stored attempt until it is signed, or for an hour."""
-        uses = self._uses.setdefault(device, [])
-        for use in uses:
-            if use.txid == attempt.txid:
-                use.txid = b""  # that request has failed, whatever becomes of the new one
-        uses.append(_Use(attempt.at_ms, attempt.txid, 1 + len(attempt.psbt) // _BYTES_PER_COUNT))
+        with self._lock:
+            uses = self._uses.setdefault(device, [])
+            for use in uses:
+                if use.txid == attempt.txid:
+                    use.txid = b""  # that request has failed, whatever becomes of the new one
+            uses.append(_Use(attempt.at_ms, attempt.txid, 1 + len(attempt.psbt) // _BYTES_PER_COUNT))
 
 
 def _is_signed(wallet: SyncedWallet, txid: bytes) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -50,10 +51,19 @@ from policy.profile.wording import sats
 from taproot import least_sats
 from taproot.invoices import is_lightning
 
-__all__ = ["MAX_OPEN", "DeviceInstructions", "DraftRows"]
+__all__ = ["MAX_OPEN", "DeviceInstructions", "DraftRows", "is_cancellation"]
 
 MAX_OPEN = 20
 """How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
+
+_CANCEL_PREFIX = b"stop"
+
+
+def is_cancellation(wish: object) -> bool:
+    """Return True if `wish` drafts or confirms a cancellation. A replay always gets the same answer."""
+    if isinstance(wish, ConfirmDraft):
+        return wish.token.startswith(_CANCEL_PREFIX)
+    return isinstance(wish, DraftCancel)
 
 
 class DraftRows(DraftTransfer, frozen=True):
@@ -162,9 +172,10 @@ class DeviceInstructions:
     def _offer(self, wallet: SyncedWallet, device: str, draft: _Draft, *, has_transaction: bool) -> Drafted:
         plan = draft.plan
         attempt = plan.transaction if has_transaction else None
+        token = _CANCEL_PREFIX + os.urandom(12) if isinstance(draft.wish, DraftCancel) else b""
         return Drafted(
             # A new payment's id is its token, so that a replay is recognised after a restart too.
-            token=self._drafts.issue(wallet, device, draft, plan.payment.id if plan.is_new else b""),
+            token=self._drafts.issue(wallet, device, draft, plan.payment.id if plan.is_new else token),
             psbt=b"" if attempt is None else attempt.psbt,
             payment=None if plan.is_new else shown_payment(wallet, device, plan.payment.id),
             paid_s=_last_paid_s(wallet, draft),

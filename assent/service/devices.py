@@ -12,6 +12,7 @@ from threading import Lock
 from assent._client.members.boards import barred_parties
 from assent.events import Progress
 from assent.phone.channels import abilities_shown
+from assent.phone.instructions import is_cancellation
 from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
@@ -36,6 +37,8 @@ class DeviceRequests:
     """Answers requests one at a time in a thread of its own, since an answer may need a sync with the chain.
 
     Each device has another thread for its requests that wait for a payee. Those store no payment.
+    Cancellations have a thread too, so that they wait for no question of another request. A confirmation and its
+    replays always share a thread.
     """
 
     def __init__(
@@ -70,12 +73,12 @@ class DeviceRequests:
         if request.get("do") == "invoices":
             wallet, wish = str(request.get("wallet")), str(request.get("wish"))
             task = partial(answer_dashboard, self._datadir, self._keys, wallet, wish)
-            return self._queue(task, self._fetcher(request))
+            return self._queue(task, self._thread_of(request))
         try:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
-        return self._queue(lambda: self._opened_service().answer(message), self._fetcher(request))
+        return self._queue(lambda: self._opened_service().answer(message), self._thread_of(request))
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -90,20 +93,22 @@ class DeviceRequests:
                 reply.answer({"answer": future.result().hex()})
             del self._waiting[reply]
 
-    def _fetcher(self, request: Request) -> bytes:
-        """Return the device whose request asks a payee for an invoice, or b"" for any other request."""
+    def _thread_of(self, request: Request) -> bytes:
+        """Return the key of a request's thread: its device if it asks a payee, and b"" for an ordinary request."""
         with suppress(ValueError, ClusterError):  # the answer says what is wrong
             if request.get("do") == "invoices":
                 question = decode(bytes.fromhex(str(request.get("wish"))), InvoiceQuestion)
                 return b"dashboard" if _asks_payee(question.wish) else b""
             if (roster := self._roster()) is not None:
                 sender, signed = read_phone_request(bytes.fromhex(str(request["errand"])), roster)
+                if is_cancellation(signed.wish):
+                    return b"cancellations"
                 return sender if _asks_payee(signed.wish) else b""
         return b""
 
-    def _queue(self, task: Callable[[], bytes], fetcher: bytes = b"") -> Deferred:
+    def _queue(self, task: Callable[[], bytes], thread: bytes = b"") -> Deferred:
         reply = Deferred()
-        self._waiting[reply] = self._threads[fetcher].submit(lambda: self._answer(task))
+        self._waiting[reply] = self._threads[thread].submit(lambda: self._answer(task))
         return reply
 
     def _answer(self, task: Callable[[], bytes]) -> bytes:

@@ -88,20 +88,37 @@ class Rounds:
 
     def take(self, load_if_changed: Callable[[], bool]) -> bool:
         """Take a round, and return False if it had no step. `load_if_changed` is True if it has called `use_state`."""
-        return self._take(self._due_steps(), load_if_changed)
+        steps = self._due_steps()
+        redrafts = [step for step in steps if _chooses_coins(step)]
+        if not any(map(self._is_free, redrafts)):
+            return self._take(steps, load_if_changed, lambda step: not _chooses_coins(step))
+        # This comes before any payment is locked, since `take_races` runs while the answer is awaited.
+        try:
+            look_at_other_clients(self._client, self._wallet)
+        except Exception as error:
+            for step in redrafts:
+                self._postpone(step, error)
+        return self._take(self._due_steps(), load_if_changed, lambda _: True)
+
+    def _is_free(self, step: _Step) -> bool:
+        """Return True unless a command drives the step's payment."""
+        with ExitStack() as locks:
+            return bool(self._lock(locks, [step]))
 
     def take_races(self, load_if_changed: Callable[[], bool]) -> bool:
         """Take a round of only the cancellations, refunds and rescues, which wait for no list of other payments."""
         if not any(map(_races, self._state.holders())):
             return False
-        return self._take([step for step in self._due_steps() if _races(step.payment)], load_if_changed)
+        return self._take(self._due_steps(), load_if_changed, lambda step: _races(step.payment))
 
-    def _take(self, steps: Sequence[_Step], load_if_changed: Callable[[], bool]) -> bool:
+    def _take(
+        self, steps: Sequence[_Step], load_if_changed: Callable[[], bool], is_wanted: Callable[[_Step], bool]
+    ) -> bool:
         with ExitStack() as locks:
-            locked = self._lock(locks, steps)
+            locked = self._lock(locks, list(filter(is_wanted, steps)))
             if locked and load_if_changed():  # a command may have driven one of them until just now
                 steps = self._due_steps()
-            return self._take_all([step for step in steps if step.payment.id in locked])
+            return self._take_all([step for step in steps if step.payment.id in locked and is_wanted(step)])
 
     def retry_on_new_tip(self) -> None:
         """End the pauses of the steps that depend on the chain."""
@@ -185,8 +202,6 @@ class Rounds:
     def _request(self, step: _Step) -> None:
         try:
             if step.action is _Action.REDRAFT:
-                if not _races(step.payment):
-                    look_at_other_clients(self._client, self._wallet)
                 self._driver.seek_signature(step.payment.id)
                 self._postpone(step)
             else:
@@ -228,6 +243,10 @@ class Rounds:
 
 def _races(payment: Payment) -> bool:
     return payment.stop is not None or payment.has_given_inputs  # see `Plan.is_urgent`
+
+
+def _chooses_coins(step: _Step) -> bool:
+    return step.action is _Action.REDRAFT and not _races(step.payment)
 
 
 def _split(steps: Sequence[_Step]) -> tuple[list[_Step], list[_Step]]:

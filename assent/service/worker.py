@@ -42,6 +42,9 @@ _SYNC_EVERY_S, _REGTEST_SYNC_EVERY_S = 10.0, 2.0
 _LONGEST_RECONNECT_S = 60.0
 _LONGEST_RETRY_S = 600.0
 
+_URGENT_EVERY_S = 0.1
+"""How often the urgent steps are looked for while a list of requests is awaited."""
+
 _LOAD_ALL_EVERY_S = 60.0
 """How often all payments are loaded if neither a block nor an unusual record has made that necessary."""
 
@@ -66,7 +69,9 @@ class WalletWorker:
         self._refunds = Retry(_LONGEST_RETRY_S)
         self._loops: LoopDriver | None = None
         self._claims = Retry(_LONGEST_RETRY_S)
-        self._sync_at = self._load_all_at = 0.0
+        self._urgent = Retry(_LONGEST_RETRY_S)
+        self._sync_at = self._load_all_at = self._urgent_at = 0.0
+        wallet.meanwhile = self._while_asking
         self._statuses: dict[bytes, Status] = {}
         self._due_ids: set[bytes] = set()
         self._unusual: object = None
@@ -90,19 +95,11 @@ class WalletWorker:
 
     def step(self) -> bool:
         """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
-        if self._hold.is_first and self._hold.ask(
-            self._state
-        ):  # before the first sync, which may stop payments
+        self._urgent_at = time.monotonic() + _URGENT_EVERY_S
+        # The first question comes before the first sync, which may stop payments.
+        if self._hold.is_first and self._hold.ask(self._state):
             self._load()
-        if self._reconnect.is_due and time.monotonic() >= self._sync_at:
-            self._sync()
-        elif not self._stamp:
-            self._load()
-        if self._suspended.withdraw(self._state):
-            self._load()
-        # Each of the later steps may wait for a silent coordinator or node. The sync has made the claims.
-        if has_raced := self._rounds.take_races(self._load_if_changed):
-            self._load()
+        has_raced = self._take_urgent_steps()
         if self._hold.ask(self._state):
             self._load()
         if has_drafted := self._queue.step(self._state):
@@ -110,6 +107,32 @@ class WalletWorker:
         if has_stepped := self._rounds.take(self._load_if_changed):
             self._stamp = b""  # load again before the next round, together with what arrives until then
         return has_raced or has_drafted or has_stepped
+
+    def _take_urgent_steps(self) -> bool:
+        """Sync, which makes the claims, and take the steps that race. Return False if there was no such step."""
+        if self._reconnect.is_due and time.monotonic() >= self._sync_at:
+            self._sync()
+        elif not self._stamp:
+            self._load()
+        if self._suspended.withdraw(self._state):
+            self._load()
+        if has_raced := self._rounds.take_races(self._load_if_changed):
+            self._load()
+        return has_raced
+
+    def _while_asking(self) -> None:
+        """Go on with the urgent steps while a coordinator or the node is slow to list requests."""
+        if time.monotonic() < self._urgent_at:
+            return
+        try:
+            self._load_if_changed()
+            if not self._hold.is_first or self._hold.has_urgent_work(self._state):
+                self._take_urgent_steps()
+            elif self._suspended.withdraw(self._state):
+                self._load()
+        except Exception as error:  # the question must not take it for a failure of its own
+            self._urgent.report(self._wallet.progress, ServiceTrouble.of("urgent steps", error))
+        self._urgent_at = time.monotonic() + _URGENT_EVERY_S
 
     def rests_until(self) -> float:
         """Return the monotonic time until which only a new record or a commit can make a step due."""

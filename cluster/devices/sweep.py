@@ -166,6 +166,15 @@ def cost_sats(wallet: Wallet, rate: int) -> int:
     return -(-most_input_weight(wallet.public) * rate // 4_000)
 
 
+def sweep_vsize(wallet: Wallet, coins: Sequence[Coin], script: bytes) -> int:
+    """Return the largest size in vB of a signed transaction that sends all `coins` to `script`."""
+    draft = _psbt(wallet, coins, script, sum(coin.amount_sats for coin in coins), 0)
+    next_receive = 1 + max((c.path.index for c in coins if c.path.branch == 0), default=-1)
+    next_change = 1 + max((c.path.index for c in coins if c.path.branch == 1), default=-1)
+    spend = read_spend(draft, wallet.public, next_receive=next_receive, next_change=next_change)
+    return spend.most_vsize
+
+
 def sweep(
     wallet: Wallet,
     coins: Sequence[Coin],
@@ -181,11 +190,8 @@ def sweep(
     total_sats = sum(coin.amount_sats for coin in coins)
     if not coins:
         raise UsageError("this wallet has no coins to move", code="no-coins")
-    draft = _psbt(wallet, coins, script, total_sats, 0)
-    next_receive = 1 + max((c.path.index for c in coins if c.path.branch == 0), default=-1)
-    next_change = 1 + max((c.path.index for c in coins if c.path.branch == 1), default=-1)
-    spend = read_spend(draft, wallet.public, next_receive=next_receive, next_change=next_change)
-    fee_sats = max(-(-spend.most_vsize * rate // 1_000), least_sats(spend.most_vsize))
+    vsize = sweep_vsize(wallet, coins, script)
+    fee_sats = max(-(-vsize * rate // 1_000), least_sats(vsize))
     if total_sats - fee_sats < DUST_SATS:
         raise UsageError(
             f"the fee of {fee_sats} sat is more than the coins are worth ({total_sats} sat)",

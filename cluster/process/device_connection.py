@@ -124,6 +124,9 @@ class _Connection:
         self._driver = Driver(machine, memory, NodeLinks(self._endpoints), on_turn=self._excuse_dialling)
         self._link_delay_s = 0.0
         """Half of the time spent waiting for a connection: about two round trips, which an answer of a node takes."""
+        self.meanwhile: Callable[[], None] | None = None
+        """Other work, which `wait` calls again and again without the data directory's lock."""
+        self._meanwhile_s = 0.0
 
     @property
     def where(self) -> str:
@@ -189,16 +192,16 @@ class _Connection:
             AuthenticationError: every coordinator rejects this device.
             KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
-        called = time.monotonic()
+        called = self._clock_s()
         self._await_dialling(self._endpoints.values())
         if timeout_s > _PAUSE_S:
             timeout_s += self._link_delay_s
-        started = time.monotonic()
+        started = self._clock_s()
         connected = False
 
         def enough() -> bool:
             nonlocal connected
-            self._release_lock(LOCK_HOLD_S)
+            self._give_way()
             endpoints = self._endpoints.values()
             connected = connected or any(endpoint.connected() for endpoint in endpoints)
             if all(endpoint.state is LinkState.REFUSED for endpoint in endpoints):
@@ -206,8 +209,8 @@ class _Connection:
                     f"{self.where} does not know this device; is the roster the same, or was the device removed?",
                     code="unknown-device",
                 )
-            waited_s = time.monotonic() - started
-            if not connected and time.monotonic() - called > CONNECT_S:
+            waited_s = self._clock_s() - started
+            if not connected and self._clock_s() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
             return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_too_old())
 
@@ -217,7 +220,7 @@ class _Connection:
             raise _unreachable(self._entries.values())
         if self._are_all_too_old() and not until():
             raise PeerError(too_old_text(self.where), code="coordinator-too-old")
-        if time.monotonic() - called > LOCK_HOLD_S:
+        if self._clock_s() - called > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
 
@@ -227,16 +230,27 @@ class _Connection:
         """Run the event loop until a connection is up, the first attempt of each has failed, or `until()` is true."""
         if not _is_dialling(endpoints):
             return
-        started = time.monotonic()
+        started = self._clock_s()
 
         def enough() -> bool:
-            self._release_lock(LOCK_HOLD_S)
-            return until() or not _is_dialling(endpoints) or time.monotonic() - started > CONNECT_S
+            self._give_way()
+            return until() or not _is_dialling(endpoints) or self._clock_s() - started > CONNECT_S
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if any(endpoint.connected() for endpoint in endpoints):
-            self._link_delay_s = max(self._link_delay_s, (time.monotonic() - started) / 2)
+            self._link_delay_s = max(self._link_delay_s, (self._clock_s() - started) / 2)
+
+    def _give_way(self) -> None:
+        self._release_lock(LOCK_HOLD_S if self.meanwhile is None else 0)
+        if self.meanwhile is not None:
+            started = time.monotonic()
+            self.meanwhile()
+            self._meanwhile_s += time.monotonic() - started
+
+    def _clock_s(self) -> float:
+        """Return a monotonic time that stops during `meanwhile`, when no answer can be received."""
+        return time.monotonic() - self._meanwhile_s
 
     def _excuse_dialling(self) -> None:
         if len(self._endpoints) > 1 and _is_dialling(self._endpoints.values()):

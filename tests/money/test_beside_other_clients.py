@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Event
 
 import pytest
 from msgspec import msgpack, structs
@@ -12,13 +14,16 @@ from worlds.homely import PASS
 from worlds.http_api import ApiClient, new_token
 from worlds.two_offices import Offices
 
-from assent._client.payments.other_clients import look_at_other_clients, look_before_rescue
+from assent._client.payments.other_clients import look_at_other_clients, look_during_rescue
 from assent._client.service_config import HttpConfig
 from assent.http.server import serving_http
+from assent.service.devices import DeviceRequests
 from cluster.admin.draft_facts import payment_options
 from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.requests.phone_requests import Result, read_result
 from cluster.protocol.requests.wallet_payloads import (
     ConfirmDraft,
     DraftCancel,
@@ -74,12 +79,97 @@ def test_a_phones_withdrawal_asks_nobody(offices, waits):
     assert not waits
 
 
+class SlowQuestion:
+    """Stands for a question about the other clients, and returns once the test has `answered` it."""
+
+    def __init__(self) -> None:
+        self.asked, self.answered = Event(), Event()
+        self.has_timed_out = False
+
+    def __call__(self, *_) -> None:
+        self.asked.set()
+        self.has_timed_out = not self.answered.wait(15)
+
+
+def test_a_phones_withdrawal_passes_another_devices_question(offices, monkeypatch):
+    counter, question, roster = Counter(offices.pocket), SlowQuestion(), offices.world.roster
+    transfer = DraftTransfer((Payee(MINER, 30_000),), rate_kvb=2_000)
+    payment = counter(ConfirmDraft(counter(transfer).token)).payment
+    monkeypatch.setattr("assent.phone.wallet_service.look_at_other_clients", question)
+    devices = DeviceRequests(lambda _: None, counter.datadir, offices.world.keys["client"], lambda: roster)
+
+    def send(wish, who="node1"):
+        message = counter.question(wish, who)
+        answer = devices._waiting[devices.accept({"errand": message.hex()})]
+        return lambda: read_result(answer.result(), message, roster, Result)[1]
+
+    drafted = send(transfer, "node2")
+    assert question.asked.wait(15)
+    assert send(ConfirmDraft(send(DraftCancel(payment.id))().token))().payment.status == "withdrawn"
+    question.answered.set()
+    assert drafted() and not question.has_timed_out
+
+
+@pytest.mark.parametrize("slow", ["intake.glance_at_own_node", "client_access.look_at_other_clients"])
+def test_a_programs_cancellation_passes_another_calls_question(offices, monkeypatch, slow):
+    offices.pocket("balance")
+    datadir, keys, question = DataDir(Path("client"), "regtest"), offices.world.keys["client"], SlowQuestion()
+    token, name = new_token(datadir, keys), offices.pocket.wallet.charter.name
+    body = {"outputs": [{"address": MINER, "sats": 30_000}], "fee_rate": 2}
+    with (
+        serving_http(lambda _: None, datadir, keys, HttpConfig(port=0)) as port,
+        ThreadPoolExecutor() as pool,
+    ):
+        api = ApiClient(port, token, name)
+        payment_id = api.post("payments", {"key": "20", **body})["payment"]["id"]
+        offices.pocket(*PAY, "--key", "20")
+        monkeypatch.setattr(f"assent.http.{slow}", question)
+        call = ("payments", {"key": "21", **body}) if "intake" in slow else ("previews", body)
+        pool.submit(ApiClient(port, token, name).post, *call)
+        assert question.asked.wait(15)
+        assert api.post(f"payments/{payment_id}/cancel", {"fee_rate": 9})["payment"]["status"] == "cancelling"
+        question.answered.set()
+    assert not question.has_timed_out
+
+
+def test_a_rescue_is_sent_before_it_asks_for_a_list(offices):
+    spent = []
+
+    def note(envelope):
+        if envelope.kind is Kind.ACTIVITY_QUERY:
+            spent.append(len(offices.spent()))
+        return [envelope]
+
+    offices.world.hook = note
+    offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
+    assert set(spent) == {2}
+
+
+@pytest.mark.parametrize("flaw", ["none", "coin", "amount"])
+def test_only_a_valid_rival_raises_a_rescues_fee(offices, flaw):
+    offices.signed(0, 30_000)
+    with offices.opened() as (client, wallet):
+        look_at_other_clients(client, wallet)
+        [spend] = wallet.ledger.index.listed.load()
+        flaws = {"coin": {"outpoints": (*spend.outpoints, (b"x" * 32, 0))}, "amount": {"fee_sats": 50_000}}
+        with wallet.book.writing() as db:
+            db.execute(
+                "UPDATE listed_spend SET body = ?",
+                (msgpack.encode(structs.replace(spend, **flaws.get(flaw, {}))),),
+            )
+    for _ in range(2):  # the repeat finds nothing to change
+        offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
+    [tx] = (tx for tx in offices.chain.pool.values() if offices.coins[0].outpoint in tx.spends)
+    least_sats = 400 + tx.vsize if flaw == "none" else 2 * tx.vsize
+    assert 0 <= 100_000 - tx.pays[0][1] - least_sats <= 5
+
+
 def test_a_rescue_takes_the_first_list(offices, waits):
     offices.signed(0, 10_000)
     offices.silence("relay")
     with offices.opened() as (client, wallet):
         started_ms = offices.world.now.monotonic_ms
-        assert look_before_rescue(client, wallet)
+        assert look_during_rescue(client, wallet)
     assert offices.world.now.monotonic_ms - started_ms < 500
     assert not waits
 
@@ -89,7 +179,7 @@ def test_a_rescue_soon_gives_up_on_the_own_node(offices, waits, monkeypatch):
         monkeypatch.setattr(f"assent._client.{module}.node_beside", lambda _: offices.home.datadir)
     monkeypatch.setattr("assent._client.members.known.is_served", lambda _: True)
     offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
-    assert (len(offices.spent()), waits) == (2, [1, 1])
+    assert (len(offices.spent()), waits) == (2, [1])
 
 
 def test_an_invented_coin_does_not_keep_it_from_being_cancelled(offices):

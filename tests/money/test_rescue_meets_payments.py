@@ -250,15 +250,18 @@ def test_an_open_rescue_of_its_change_does_not_hold_back_a_signed_cancellation(p
 
 def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
     def look(client, wallet):
-        wallet.others = (wallet.book.coins()[0].coin.outpoint,)
+        wallet.others = tuple(held.coin.outpoint for held in wallet.book.coins()[:1])
         return True
 
     pocket.earn(COIN, COIN, COIN)
-    monkeypatch.setattr("assent._client.rescue.rescue.look_before_rescue", look)
-    for module in ("assent._client.rescue.coins", "assent._client.payments.coins"):
-        monkeypatch.setattr(f"{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob"))
-    monkeypatch.setattr("assent._client.rescue.coins.spends_elsewhere", lambda wallet: [])  # it is unsigned
-    ask(pocket, fails=0)
+    monkeypatch.setattr("assent._client.rescue.rescue.look_during_rescue", look)
+    for module in ("rescue.coins", "rescue.rescue", "payments.coins"):
+        monkeypatch.setattr(
+            f"assent._client.{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob")
+        )
+    monkeypatch.setattr("assent._client.rescue.rivals.spends_elsewhere", lambda wallet: [])  # it is unsigned
+    freeze(pocket)
+    rescue(pocket)
     assert [len(tx.spends) for tx in sweeps(pocket)] == [2, 1]
 
 

@@ -111,13 +111,13 @@ class Setting:
         patch.setattr("assent._client.state.read_config", lambda _: CONFIG)
         patch.setattr(
             "assent._client.payments.other_clients.fetch_activity",
-            lambda client, _, is_mined, is_urgent=False: client.coordinator.activity(
+            lambda client, _, is_mined, **_options: client.coordinator.activity(
                 client.party.part.identity, is_mined
             ),
         )
         patch.setattr(
             "assent._client.lost_requests.fetch_own_requests",
-            lambda client, _, is_lost, _timed: client.coordinator.own_requests(
+            lambda client, _, is_lost, _timed, _meanwhile: client.coordinator.own_requests(
                 client.party.part.identity, is_lost
             ),
         )

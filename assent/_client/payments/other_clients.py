@@ -39,7 +39,7 @@ __all__ = [
     "equal_notices",
     "glance_at_own_node",
     "look_at_other_clients",
-    "look_before_rescue",
+    "look_during_rescue",
     "pending_elsewhere",
     "spends_elsewhere",
     "taken_coins",
@@ -54,7 +54,7 @@ _AVOIDED_MS = 14 * 86_400_000
 _GLANCE_EVERY_S = 1.0
 
 _HUNG_PAUSE_S = 30.0
-"""How long a node that did not reply in time is not asked again. The asking thread also has claims and refunds."""
+"""How long a node that did not reply in time is not asked again."""
 
 
 class OtherPayment(Struct, frozen=True):
@@ -118,17 +118,18 @@ def look_at_other_clients(client: ClientSession | None, wallet: SyncedWallet) ->
     return had_any or bool(wallet.others)
 
 
-def look_before_rescue(client: ClientSession, wallet: SyncedWallet) -> bool:
+def look_during_rescue(client: ClientSession, wallet: SyncedWallet) -> bool:
     """Fetch the other clients' payments from the first coordinator that answers. Return True if there are any.
 
-    A rescue needs one coordinator anyway, and waits for no other and for no node.
+    The signed ones are stored, so that a repeat of the rescue plans the same transactions and keeps their approvals.
     """
     if client.party.need_roster().has_had_several_clients:
         is_known = partial(_has_txid, _known_txids(wallet))
         wallet.others = fetch_activity(
             client, scanned_wallet(wallet), is_mined=is_known, is_urgent=True
         ).requests
-    return bool(wallet.others)
+        _store_signed(wallet, wallet.others)
+    return bool(spends_elsewhere(wallet))
 
 
 def glance_at_own_node(wallet: SyncedWallet) -> None:
@@ -181,7 +182,9 @@ def _fetch(
     assert party is not None
     listed = WalletActivity((), is_complete=False)
     if client is not None:
-        listed = fetch_activity(client, scanned, is_mined=partial(_has_txid, is_known))
+        listed = fetch_activity(
+            client, scanned, is_mined=partial(_has_txid, is_known), meanwhile=wallet.meanwhile
+        )
     requests = {request.subject.request_id: request for request in listed.requests}
 
     def is_wanted(request_id: bytes, txid: bytes) -> bool:
@@ -191,10 +194,10 @@ def _fetch(
 
     node = NodeActivity()
     if time.monotonic() >= wallet.node_due_s:
-        node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False)
+        node = ask_own_node(party, wallet.ledger.wallet_id, is_wanted, own=False, meanwhile=wallet.meanwhile)
     if node.has_timed_out:
         wallet.node_due_s = time.monotonic() + _HUNG_PAUSE_S
-    for request in verified(node.entries, scanned, party.need_roster(), node.seen_ms):
+    for request in verified(node.entries, scanned, party.need_roster(), node.seen_ms, wallet.meanwhile):
         requests[request.subject.request_id] = request
     if listed.is_complete and listed.silent and not node.is_complete:
         wallet.progress(CoordinatorsSilent(listed.silent))

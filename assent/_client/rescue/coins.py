@@ -11,9 +11,10 @@ from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.coins import MAX_ANCESTORS, classify
 from assent._client.payments.drafting import read_payment
-from assent._client.payments.other_clients import spends_elsewhere, taken_coins
+from assent._client.payments.other_clients import taken_coins
 from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
+from assent._client.rescue.rivals import Rivals
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.io.walletdb.database import Utxo
@@ -58,12 +59,14 @@ class RescueCoins:
         groups: the group of each of `utxos`.
         waiting: why each other coin cannot be spent before the next block.
         earlier: the newest transactions of the open rescues whose coins still belong together.
+        rivals: the transactions that were signed elsewhere.
     """
 
     def __init__(self, wallet: SyncedWallet, *, replaces_payments: bool) -> None:
         state = wallet.ledger.state()
         self._wallet, self._state, self._replaces_payments = wallet, state, replaces_payments
         self._sent = {payment: sent for payment in state.driven if (sent := self._sent_attempts(payment))}
+        self.rivals = Rivals(wallet)
         self._rescues = [p for p in state.holders() if _is_rescue(p) and p.stop is None and state.wanted(p)]
         self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
         # Outbidding a stopped payment or its cancellation also evicts the payments that spend their change.
@@ -108,6 +111,16 @@ class RescueCoins:
         fees += (a.record.fee_sats * vsize // ChainTx.read(a.raw).vsize + 1 for a in direct)
         return max(fees)
 
+    def outbidding_rate_kvb(self, inputs: Set[OutPoint], vsize: int) -> int:
+        """Return the fee rate that replaces the `rivals` with these inputs, together with this client's payments."""
+        rivals, evicted = self.rivals.evicted_by(inputs), self._evicted_by(inputs)
+        fee_sats = vsize + sum(rival.fee_sats for rival in rivals)
+        for payment, sent in self._sent.items():
+            if not _is_rescue(payment):
+                fee_sats += max((a.record.fee_sats for a in sent if a.txid in evicted), default=0)
+        rates = (it.fee_sats * 1000 // ChainTx.read(it.raw).vsize + 1 for it in rivals if it.inputs & inputs)
+        return max([-(-fee_sats * 1000 // vsize), *rates])
+
     def broadcast_rate_kvb(self, coins: Sequence[Coin]) -> int:
         """Return the highest fee rate at which an open rescue with one of these coins was broadcast, or 0."""
         inputs = {coin.outpoint for coin in coins}
@@ -149,7 +162,7 @@ class RescueCoins:
 
         Their change may never exist, so the rescue takes their inputs.
         """
-        taken = {point for spend in spends_elsewhere(self._wallet) if spend.raw for point in spend.inputs}
+        taken = self.rivals.inputs
         sent = (a for p, attempts in self._sent.items() if not self._is_reserved(p) for a in attempts)
         return [attempt for attempt in sent if not attempt.has_evidence and attempt.inputs & taken]
 

@@ -19,7 +19,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.given import GivenPlanner
 from assent._client.payments.order import Order, output_of
-from assent._client.payments.other_clients import look_before_rescue
+from assent._client.payments.other_clients import look_during_rescue, taken_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
 from assent._client.rescue.coins import Group
@@ -106,7 +106,7 @@ class RescueRun:
     signed: dict[frozenset[OutPoint], SignedRescue] = field(default_factory=dict)
     _errors: dict[Part, ClusterError] = field(default_factory=dict)
     _plans: dict[Part, Plan] = field(default_factory=dict)
-    _has_looked: bool = False
+    _has_rivals: bool | None = None
 
     def run(self, command: PaymentCommand) -> None:
         """Record the transactions, or resume them, and have them signed and broadcast.
@@ -131,15 +131,10 @@ class RescueRun:
         """Drive the sweep until the deadline. Return True if a new sweep has taken its place instead."""
         wallet, self._errors, self._plans = command.wallet, {}, {}
         self._instruct(command)
-        # Only now is the client unlocked, and can ask which coins other clients are spending.
-        if may_plan and self._plans and not self._has_looked:
-            self._has_looked = True
-            has_rivals = look_before_rescue(command.unlock(), wallet)
-            if has_rivals and not self._errors and self._plan_again(command, ()):
-                return True
         unsigned = list(self._plans)
-        # The owners get all requests before the command waits for any of them.
-        for waits in (False, True) if len(unsigned) > 1 else (True,):
+        is_shared = bool(unsigned) and command.unlock().party.need_roster().has_had_several_clients
+        # The owners get all requests before the command waits for any of them, or for the other clients' payments.
+        for waits in (False, True) if len(unsigned) > 1 or is_shared else (True,):
             for part in unsigned:
                 wait_s = max(0.0, command.deadline - time.monotonic()) if waits else 0
                 try:
@@ -153,6 +148,8 @@ class RescueRun:
                     self._errors.pop(part, None)
             failed = [part for part in unsigned if part in self._errors and self._has_failed(wallet, part)]
             if failed and may_plan and self._plan_again(command, failed):
+                return True
+            if may_plan and unsigned and self._plan_around_rivals(command):
                 return True
             unsigned = [part for part in unsigned if part in self._errors and part not in failed]
         return False
@@ -174,10 +171,38 @@ class RescueRun:
         payment = wallet.ledger.index.load(self._plans[part].payment.id) if part in self._plans else None
         return payment is not None and payment.stop is not None
 
+    def _plan_around_rivals(self, command: PaymentCommand) -> bool:
+        """Sort the coins again if others are spending some. Return False, and keep the sweep, if nothing changes."""
+        wallet, parts = command.wallet, self.sweep.parts
+        # A new sweep would repeat a request that a person has stopped or rejected.
+        ended = (part for part in parts if part not in self._plans or self._has_failed(wallet, part))
+        if self.order.listed or any(part.group is not Group.REFUSED for part in ended):
+            return False
+        if self._has_rivals is None:
+            self._has_rivals = look_during_rescue(command.unlock(), wallet)
+        if not self._has_rivals:
+            return False
+        try:
+            sweep = sweep_of_wallet(wallet, self.order)
+        except (
+            UsageError
+        ):  # outbidding costs more than the coins are worth, and the rival may be in no mempool
+            return False
+        before = {(part.coins, part.rate_kvb) for part in parts}
+        taken = taken_coins(wallet)
+        if all((p.coins, p.rate_kvb) in before or p.coins.isdisjoint(taken) for p in sweep.parts):
+            return False
+        swept = {outpoint for part in sweep.parts for outpoint in part.coins}
+        self.signed = {
+            c: sent for c, sent in self.signed.items() if sent.is_broadcast and c.isdisjoint(swept)
+        }
+        self.sweep = replace(sweep, parts=(*(p for p in parts if p.coins in self.signed), *sweep.parts))
+        return True
+
     def _plan_again(self, command: PaymentCommand, failed: Sequence[Part]) -> bool:
         """Sort the coins again, as after a refusal for one of them, or after a block with a rival.
 
-        Return False, and keep the sweep, if that would only repeat the `failed` transactions, or change nothing.
+        Return False, and keep the sweep, if that would only repeat the `failed` transactions.
         """
         wallet, state = command.wallet, command.wallet.ledger.state()
         payments = filter(None, (wallet.ledger.index.load(self._plans[part].payment.id) for part in failed))
@@ -187,7 +212,7 @@ class RescueRun:
         wallet.sync()
         sweep = sweep_of_wallet(wallet, self.order)
         planned = {part.coins for part in sweep.parts}
-        if all(part.coins in planned for part in failed or self.sweep.parts):
+        if all(part.coins in planned for part in failed):
             return False
         done = [p for p in self.sweep.parts if p.coins in self.signed and p.coins not in planned]
         self.sweep = replace(sweep, parts=(*done, *sweep.parts))

@@ -31,6 +31,7 @@ from cluster.devices.sweep import (
     read_scan,
     scan_command,
     sweep,
+    sweep_vsize,
 )
 from cluster.errors import ClusterError, StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
@@ -174,7 +175,7 @@ class Sweep:
         raise UsageError("this wallet has no coins to rescue", code="wallet-empty")
 
 
-def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
+def wallet_to_rescue(datadir: DataDir, name: str, *, needs_address: bool = True) -> RescuedWallet:
     """Load a wallet from a client or a running node. Raise StateError if it cannot hold funds yet."""
     is_client = read_config(datadir).role == "client"
     exported = export_backup(datadir, _default_wallet(datadir) if is_client and not name else name)
@@ -185,7 +186,7 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
         )
     if is_client:
-        addresses = _addresses_beside(datadir, name)
+        addresses = _addresses_beside(datadir, name) if needs_address else ()
         with opened(datadir, "client") as party:
             used = KnownWallet.of(wallet_of(wallets_of_client(party), name)).used
     else:
@@ -255,16 +256,17 @@ def sweep_of_wallet(wallet: SyncedWallet, order: RescueOrder) -> Sweep:
     Raise UsageError if the only transaction would cost more than its coins are worth.
     """
     coins = RescueCoins(wallet, replaces_payments=order.replaces_payments)
-    kept = [attempt for attempt in coins.earlier if attempt.was_broadcast or _is_repeat(order, attempt)]
-    due = [a for a in kept if not a.has_evidence or a.record.rate_kvb < order.rate_kvb]
     builder = _Builder(order, coins, dict(coins.waiting))
+    kept = [a for a in coins.earlier if a.was_broadcast or _is_repeat(builder.order_for(a), a)]
+    due = [a for a in kept if not a.has_evidence or a.record.rate_kvb < order.rate_kvb]
     for attempt in due:
-        builder.resume(attempt, max(order.rate_kvb, attempt.record.rate_kvb))
+        builder.resume(attempt, max(builder.order_for(attempt).rate_kvb, attempt.record.rate_kvb))
     builder.add_all_but({outpoint for attempt in kept for outpoint in attempt.inputs})
     if all(part.group is Group.REFUSED for part in builder.parts):  # the command only repeats an earlier one
         for attempt in reversed(kept):
             if attempt not in due:
-                builder.resume(attempt, order.rate_kvb)
+                is_raised = not attempt.inputs.isdisjoint(coins.rivals.inputs)
+                builder.resume(attempt, attempt.record.rate_kvb if is_raised else order.rate_kvb)
     if builder.too_dear is not None and not builder.parts:
         raise builder.too_dear
     parts = sorted(builder.parts, key=lambda part: (part.group is Group.REFUSED, part.is_signed, part.group))
@@ -295,6 +297,19 @@ class _Builder:
     deferred: int = 0
     too_dear: UsageError | None = None
 
+    def order_for(self, attempt: Attempt) -> RescueOrder:
+        """Return the order, with the fee rate that an earlier transaction needs to enter a mempool."""
+        if attempt.has_evidence or attempt.inputs.isdisjoint(self.coins.rivals.inputs):
+            return self.order
+        return replace(self.order, rate_kvb=self._rate_kvb(self.coins.inputs_of(attempt)))
+
+    def _rate_kvb(self, inputs: Sequence[Coin]) -> int:
+        order, outpoints = self.order, {coin.outpoint for coin in inputs}
+        if outpoints.isdisjoint(self.coins.rivals.inputs):
+            return order.rate_kvb
+        vsize = sweep_vsize(order.rescued.wallet, inputs, _destination(order))
+        return max(order.rate_kvb, self.coins.outbidding_rate_kvb(outpoints, vsize))
+
     def resume(self, attempt: Attempt, rate_kvb: int) -> None:
         group = max(self.coins.groups.get(outpoint, Group.FREE) for outpoint in attempt.inputs)
         if _is_repeat(replace(self.order, rate_kvb=rate_kvb), attempt):
@@ -318,7 +333,7 @@ class _Builder:
             inputs = coins.largest(spendable, room)
             self.deferred += len(spendable) - len(inputs)
             if inputs:
-                self._add(inputs, group, max(order.rate_kvb, coins.broadcast_rate_kvb(inputs)))
+                self._add(inputs, group, max(self._rate_kvb(inputs), coins.broadcast_rate_kvb(inputs)))
 
     def _add(self, inputs: Sequence[Coin], group: Group, rate_kvb: int) -> None:
         try:

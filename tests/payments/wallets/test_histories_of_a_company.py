@@ -8,7 +8,10 @@ import os
 
 import pytest
 from payments.wallets.company_drawing import CompanyStart
+from worlds.spends import RESCUE
 from worlds.suppliers import ACME
+
+from taproot import Network, script_to_address
 
 HISTORIES = int(os.environ.get("ASSENT_COMPANY_HISTORIES", "20"))
 FIRST = int(os.environ.get("ASSENT_PAYMENT_SEED", "1"))
@@ -94,6 +97,41 @@ def test_a_rescue_takes_the_coin_of_a_payment_that_was_replaced_elsewhere(start,
             assert history.client.type("pay", *words)["outcome"] == "paid"
             history.take("turn_to", client="client")
         history.take("serve")
+        history.take("rescue")
+        history.take("mine")
+        assert not history.oracle.coins(history.cluster.wallets[history.current])
+
+
+def test_a_repeated_rescue_keeps_the_approvals_of_its_higher_bid(start, capsys):
+    with start.history(capsys) as history:
+        history.take("fund")
+        history.take("turn_to", client="laptop")
+        history.client.type("pay", ACME, "9000sat", "--fee", "40sat/vB", "--wait", "0s")
+        history.take("turn_to", client="client")
+        cluster, to = history.cluster, script_to_address(RESCUE, Network.REGTEST)
+        words = "rescue", "--wallet", history.current, "--to", to, "--fee-rate", "30sat/vB", "--timeout", "1s"
+        assert history.client.type(*words)["outcome"] == "pending"
+        cluster.answer_all(cluster.node_names)
+        assert history.client.type(*words)["outcome"] == "paid"
+        assert {tx.pays[0][0] for tx in history.bitcoin.mempool.values()} == {RESCUE}
+
+
+@pytest.mark.parametrize("own", ["none", "unchecked", "checked"])
+@pytest.mark.parametrize("rate", [25, 40])
+def test_a_rescue_outbids_another_clients_payment(start, capsys, own, rate):
+    """The rescue's own 30 sat/vB are too low a fee in one case, and too low a rate in the other."""
+    with start.history(capsys) as history:
+        history.take("fund")
+        words = [ACME, "9000sat", "--fee", f"{rate}sat/vB", "--wait", "0s"]
+        if own != "none":
+            history.take("pay")
+            [sent] = history.bitcoin.mempool.values()
+            words += "--coins", str(sent.spends[0])
+        history.take("turn_to", client="laptop")
+        assert history.client.type("pay", *words)["outcome"] == "paid"
+        history.take("turn_to", client="client")
+        if own == "checked":
+            history.take("serve")
         history.take("rescue")
         history.take("mine")
         assert not history.oracle.coins(history.cluster.wallets[history.current])
