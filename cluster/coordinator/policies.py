@@ -258,7 +258,9 @@ class PolicyForwarder:
             self._add(message, wall_ms)
         self._relay_vetoes(terms_of(message), turn)
         for reply in self._replies(old).values() if old is not None and old.ended is None else ():
-            if not reply.receipts:
+            receipt = reply.receipts.get(node)
+            # A receipt from an earlier run proves nothing, since the node may have been restored.
+            if receipt is None or receipt.header.boot_id != message.header.boot_id:
                 self._relay(reply.letter, node, turn)
 
     def _add(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:

@@ -179,6 +179,28 @@ def test_a_restored_node_learns_that_it_had_ended_its_change():
     assert (world.limit(), world.node("node0").policies.own.pending) == ("50_000sat", {})
 
 
+@pytest.mark.parametrize("cancels", [None, "ben", "cara"])
+def test_a_restored_node_gets_the_consents_again_and_a_veto_still_holds(cancels):
+    world = SupplierWorld()
+    world.propose_policy("node0", LOOSER)
+    world.settle()
+    change_id = world.node("node0").policies.own.pending[NO_WALLET].terms.id
+    copied = len(world.seats["node0"].disk)
+    for name in ("ann", "ben"):
+        world.answer_change(name, change_id, True)
+        world.settle()
+    world.stop("node0")
+    del world.seats["node0"].disk[copied:]
+    if cancels:
+        world.answer_change(cancels, change_id, False)
+        world.settle()
+    world.wait(COOLDOWN_MS)
+    come_back(world, "node0")
+    world.wait(COOLDOWN_MS)
+    assert not world.node("node0").policies.own.pending
+    assert ("sent_up_to: 2btc" in world.text("node0")) == (cancels is None)
+
+
 @pytest.mark.parametrize("is_forgotten", [True, False])
 def test_a_veto_keeps_a_node_behind_only_while_it_has_the_change(is_forgotten):
     world = SupplierWorld()
