@@ -71,6 +71,17 @@ def test_it_ends_at_the_signer_too(end):
     assert firm.signs(firm.approved(coins="c"))
 
 
+def test_one_that_the_signer_has_stored_outlasts_a_bundles_date_but_not_her_suspension():
+    firm = Vaulted()
+    world = firm.world
+    assert not firm.signs(firm.refused())
+    firm.later(8 * DAY_MS)
+    again = firm.approved()
+    assert not firm.signs(again)
+    without_bundle(world.premises(SIGNER)).apply_owner_command(Suspend(world.key("ann")))
+    assert firm.signs(again)
+
+
 def test_it_holds_up_neither_a_higher_fee_nor_a_rescue():
     firm = Vaulted(READY + f'\nrescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n')
     assert firm.signs(firm.approved())
