@@ -8,6 +8,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.suppliers import ACME, OTHER, Proposing
 
 from cluster.admin.sessions import Sessions
+from cluster.coordinator.catch_up import GATHER_MS
 
 GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
 
@@ -32,6 +33,7 @@ def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_lab
     with home.running():
         partner = Partner(pocket, monkeypatch)
         pay = partial(partner, "pay", "acme", "5_000sat", "--fee", "2sat/vB")
+        home.world.run(ms=GATHER_MS)  # no cooldown ends before the new coordinator lets the nodes catch up
         add_acme(home.world, ACME)
         assert ACME in str(pay()["payment"])
         add_acme(home.world, OTHER)
