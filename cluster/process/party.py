@@ -45,7 +45,7 @@ _DEVICE_ROLES = ("client", "person", "viewer")
 """The roles whose commands take turns at the record log, and write their own snapshots."""
 
 DEVICE_LOCK_TIMEOUT_S = 20.0
-"""How long a client's or approver's command waits for the data directory's lock, which is not kept during prompts."""
+"""How long a client's or approver's command waits for one holder of the lock, which is not kept during prompts."""
 
 UNSERVED_LOCK_TIMEOUT_S = 5.0
 """How long to wait for a node's or coordinator's lock while its process starts or stops, or a command reads it."""

@@ -6,6 +6,7 @@ import fcntl
 import os
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 
@@ -15,6 +16,8 @@ from cluster.io.storage.files import check_private_directory, environment_path, 
 __all__ = ["DataDir", "DataDirLock"]
 
 _FIRST_RETRY_S, _RETRY_S = 0.005, 0.05
+_MOST_WAITS = 6
+_MARK_BYTES = 8
 """The interval between attempts to take a lock that another process holds."""
 
 
@@ -199,28 +202,44 @@ class DataDir:
         return self.lock_file.stat().st_mtime_ns
 
     def lock(self, patience_s: float = 0) -> DataDirLock:
-        """Lock the directory. Raise StateError if another process still has the lock after `patience_s` seconds."""
+        """Lock the directory. Raise StateError if another process keeps the lock for `patience_s` seconds."""
         try:
             descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
             raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
-        deadline, pause_s = time.monotonic() + patience_s, _FIRST_RETRY_S
-        while True:
-            try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except OSError:
-                if time.monotonic() < deadline:
-                    os.utime(descriptor)
-                    time.sleep(pause_s)
-                    pause_s = min(2 * pause_s, _RETRY_S)
-                    continue
-                os.close(descriptor)
-                advice = (
-                    "wait until it has finished"
-                    if patience_s
-                    else "stop it, or query it with `assent status`"
-                )
-                raise StateError(
-                    f"{self.path}: is in use by another Assent process; {advice}", code="datadir-in-use"
-                ) from None
+        if _try_lock(descriptor) or _await_lock(descriptor, patience_s):
             return DataDirLock(descriptor)
+        os.close(descriptor)
+        advice = "wait until it has finished" if patience_s else "stop it, or query it with `assent status`"
+        raise StateError(f"{self.path}: is in use by another Assent process; {advice}", code="datadir-in-use")
+
+
+def _try_lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        return False
+    return True
+
+
+def _await_lock(descriptor: int, patience_s: float) -> bool:
+    """Poll for the lock, and return False on timeout.
+
+    A waiter that gets the lock writes random bytes into the file. The others then know that the lock is busy and not
+    stuck, as with many commands on a slow machine, and wait again.
+    """
+    pause_s = _FIRST_RETRY_S
+    for _ in range(_MOST_WAITS):
+        mark = os.pread(descriptor, _MARK_BYTES, 0)
+        deadline = time.monotonic() + patience_s
+        while time.monotonic() < deadline:
+            os.utime(descriptor)
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, _RETRY_S)
+            if _try_lock(descriptor):
+                with suppress(OSError):  # a full disk must not keep a reader out
+                    os.pwrite(descriptor, os.urandom(_MARK_BYTES), 0)
+                return True
+        if os.pread(descriptor, _MARK_BYTES, 0) == mark:
+            break
+    return False

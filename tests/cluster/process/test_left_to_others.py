@@ -183,3 +183,30 @@ def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
     # The lock was released four times, each after a second, and yielded the one time that another process
     # wanted it.
     assert slept == pytest.approx([0, device_line.LOCK_YIELD_S - 0.0625, 0, 0])
+
+
+@pytest.mark.parametrize(("handovers", "ends_at_s"), [(0, 20), (1, 40), (3, None), (100, 120)])
+def test_a_command_waits_longer_while_other_waiters_get_the_lock(place, monkeypatch, handovers, ends_at_s):
+    """Another waiter takes the lock over every 15 s. With three of them, it is free after a minute."""
+    clock = SimpleNamespace(now_s=0, holder=place.lock(), left=handovers)
+
+    def sleep(_):
+        clock.now_s += 1
+        if clock.left and clock.now_s % 15 == 0:
+            clock.left -= 1
+            clock.sleep = lambda _: clock.holder.release()
+            clock.holder = place.lock(20)
+            clock.sleep = sleep
+        elif ends_at_s is None and clock.now_s == 60:
+            clock.holder.release()
+
+    clock.sleep = sleep
+    clock.monotonic = lambda: clock.now_s
+    monkeypatch.setattr("cluster.io.storage.datadir.time", clock)
+    if ends_at_s is None:
+        place.lock(20).release()
+    else:
+        with pytest.raises(StateError, check=has_code("datadir-in-use")):
+            place.lock(20)
+    clock.holder.release()
+    assert clock.now_s == (ends_at_s or 60)
