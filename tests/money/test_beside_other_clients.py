@@ -12,6 +12,9 @@ from worlds.btcd import MINER
 from worlds.counter import Counter
 from worlds.homely import PASS
 from worlds.http_api import ApiClient, new_token
+from worlds.paper_money import POLICY
+from worlds.paper_queue import QueuePocket
+from worlds.spends import RESCUE
 from worlds.two_offices import Offices
 
 from assent._client.payments.other_clients import look_at_other_clients, look_during_rescue
@@ -31,8 +34,8 @@ from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
     Payee,
 )
-from cluster.signer.node.owner_commands import Freeze, Thaw
-from taproot import Payment
+from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, script_to_address
 
 NOW = ("--wait", "0s")
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", *NOW)
@@ -162,6 +165,45 @@ def test_only_a_valid_rival_raises_a_rescues_fee(offices, flaw):
     [tx] = (tx for tx in offices.chain.pool.values() if offices.coins[0].outpoint in tx.spends)
     least_sats = 400 + tx.vsize if flaw == "none" else 2 * tx.vsize
     assert 0 <= 100_000 - tx.pays[0][1] - least_sats <= 5
+
+
+def test_a_rescue_also_outbids_a_rivals_descendant(offices):
+    parent = offices.signed(0, 30_000)
+    [vout] = (vout for vout, (_, sats) in enumerate(parent.pays) if sats == 69_600)
+    offices.coins.append(Coin(OutPoint(parent.txid, vout), 69_600, WalletPath(1, 1)))
+    offices.signed(2, 20_000, fee_sats=3_000)
+    offices.pocket(*LIST)
+    offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
+    [tx] = (tx for tx in offices.chain.pool.values() if offices.coins[0].outpoint in tx.spends)
+    assert 0 <= 100_000 - tx.pays[0][1] - (3_400 + tx.vsize) <= 5
+
+
+@pytest.mark.parametrize("is_known", [False, True])
+@pytest.mark.parametrize("fees", [[20_000], [20_000, 20_000], [99_650]], ids=["one", "both", "above value"])
+def test_a_rescue_that_cannot_outbid_an_unsent_rival_pays_its_own_rate(
+    tmp_path, monkeypatch, capsys, fees, is_known
+):
+    to = script_to_address(RESCUE, Network.REGTEST)
+    offices = Offices(
+        tmp_path,
+        monkeypatch,
+        capsys,
+        pocket=QueuePocket,
+        policy=POLICY + f"rescue: {{to: {to}, fee: 5000sat}}\n",
+    )
+    world, words = offices.world, ("rescue", "--to", to, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)
+    for coin, fee_sats in enumerate(fees):
+        offices.signed(coin, offices.coins[coin].amount_sats - fee_sats, fee_sats=fee_sats)
+    if is_known:
+        offices.pocket(*LIST)
+    for name in world.node_names:
+        world.answer(name, Freeze(offices.pocket.wallet.wallet_id))
+    offices.pocket(*words, fails=5)
+    for question in world.node("node0").questions(world.now):
+        for name in ("node0", "node1"):
+            world.answer(name, Answer(question.subject, True))
+    offices.pocket(*words)  # the repeat keeps the approvals
+    assert sum(tx.pays[0][1] for tx in offices.chain.pool.values()) > 189_000
 
 
 def test_a_rescue_takes_the_first_list(offices, waits):

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from worlds.btcd import MINER
-from worlds.paper_money import Pocket, a_home
+from worlds.paper_money import POLICY, Pocket, a_home
 from worlds.world import World
 
 from assent._client.fees import Fee
@@ -33,21 +33,30 @@ PAID = address_to_script(MINER, Network.REGTEST)
 class Offices:
     """The wallet has two coins. `pocket` runs the commands of `client`, and `home.running()` starts its node."""
 
-    def __init__(self, root: Path, patch: pytest.MonkeyPatch, capsys, clients=("client", "laptop")) -> None:
+    def __init__(
+        self,
+        root: Path,
+        patch: pytest.MonkeyPatch,
+        capsys,
+        clients=("client", "laptop"),
+        policy=POLICY,
+        pocket=Pocket,
+    ) -> None:
         patch.setattr(World, "clients", clients)
-        self.home = a_home(root, coordinators=("coord", "relay"))
+        self.home = a_home(root, policy=policy, coordinators=("coord", "relay"))
         self.world = self.home.world
         for name in clients[1:]:
             self.world.seats[name].disk += self.world.seats["client"].disk
             self.world.restart(name)
-        self.pocket = Pocket(self.home, patch, capsys)
+        self.pocket = pocket(self.home, patch, capsys)
         self.chain = self.pocket.node
         self.coins = []
         for index, sats in enumerate((100_000, 90_000)):
             deposit = self.chain.tx([], [(self.pocket.own(index), sats)])
             self.chain.confirm(deposit)
             self.coins.append(Coin(OutPoint(deposit.txid, 0), sats, WalletPath(0, index)))
-        patch.setattr(ClientSession, "line", lambda _: self._line())
+        if pocket is Pocket:  # the others speak the real protocol
+            patch.setattr(ClientSession, "line", lambda _: self._line())
         patch.setattr("assent._client.node_activity.node_beside", lambda _: self.home.datadir)
         patch.setattr("assent._client.node_activity._WAIT_S", 30)
         for clock in (
@@ -75,7 +84,9 @@ class Offices:
             with synced_wallet(ignore, datadir, KnownWallet.of(wallet_of(book, "")), party) as wallet:
                 yield ClientSession(ignore, party, self.world.keys["client"], book), wallet
 
-    def signed(self, coin: int, sats: int, by: str = "laptop", also: tuple[Payment, ...] = ()) -> ChainTx:
+    def signed(
+        self, coin: int, sats: int, by: str = "laptop", also: tuple[Payment, ...] = (), fee_sats: int = 400
+    ) -> ChainTx:
         """Have the nodes sign a payment that nobody broadcasts, and that our client's log lacks."""
         world, wallet = self.world, self.pocket.wallet
         machine = world.seats[by].machine
@@ -83,7 +94,7 @@ class Offices:
             wallet.public,
             coins=[self.coins[coin]],
             payments=[Payment(PAID, sats), *also] if sats else list(also),
-            fee_sats=400,
+            fee_sats=fee_sats,
             change=WalletPath(1, 1),
         )
         request_id, step = machine.request(wallet, psbt, "invoice 19", world.now, world.entropy())
@@ -93,9 +104,11 @@ class Offices:
         self.pocket.forget_requests()
         return ChainTx.read(machine.signing[request_id].final.tx)
 
-    def queue(self, key: str, replaces: str | None = None) -> bytes:
+    def queue(self, key: str, replaces: str | None = None, **more) -> bytes:
         """Queue a payment of 30,000 sat as the HTTP API does, and return its id."""
-        order = Order(PaymentKind.PAY, (output_of(PAID, 30_000),), fee=Fee(2_000), key=key, replaces=replaces)
+        order = Order(
+            PaymentKind.PAY, (output_of(PAID, 30_000),), fee=Fee(2_000), key=key, replaces=replaces, **more
+        )
         with self.opened() as (client, wallet):
             [accepted] = accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
         return bytes.fromhex(accepted.payment.id)

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
+from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payments.coins import MAX_ANCESTORS, classify
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.other_clients import taken_coins
@@ -20,9 +21,11 @@ from chain.source import ChainTx
 from cluster.io.walletdb.database import Utxo
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.payments import PaymentKind
-from taproot import Coin, OutPoint
+from taproot import DUST_SATS, Coin, OutPoint
 
-__all__ = ["Group", "RescueCoins", "SentPayment"]
+__all__ = ["Group", "RescueCoins", "SentPayment", "was_too_dear"]
+
+_FEE_TOO_HIGH = frozenset({"policy-fee-max", "policy-fee-rate-max", "policy-fee-share", "policy-fee-above"})
 
 
 class Group(IntEnum):
@@ -111,8 +114,19 @@ class RescueCoins:
         fees += (a.record.fee_sats * vsize // ChainTx.read(a.raw).vsize + 1 for a in direct)
         return max(fees)
 
-    def outbidding_rate_kvb(self, inputs: Set[OutPoint], vsize: int) -> int:
-        """Return the fee rate that replaces the `rivals` with these inputs, together with this client's payments."""
+    def outbidding_rate_kvb(self, coins: Sequence[Coin], vsize: int) -> int:
+        """Return the fee rate that replaces the `rivals` with these coins, together with this client's payments.
+
+        Return 0 if the coins cannot pay it or the nodes have refused it, since the rivals may be in no mempool.
+        """
+        inputs = {coin.outpoint for coin in coins}
+        rate_kvb = self._rivals_rate_kvb(inputs, vsize)
+        left_sats = sum(coin.amount_sats for coin in coins) - self.least_fee_sats(coins, rate_kvb, vsize)
+        tried = (a for p in self._state.driven if _is_rescue(p) for a in p.attempts if a.inputs == inputs)
+        is_refused = any(was_too_dear(attempt) and attempt.record.rate_kvb <= rate_kvb for attempt in tried)
+        return 0 if is_refused or left_sats < DUST_SATS else rate_kvb
+
+    def _rivals_rate_kvb(self, inputs: Set[OutPoint], vsize: int) -> int:
         rivals, evicted = self.rivals.evicted_by(inputs), self._evicted_by(inputs)
         fee_sats = vsize + sum(rival.fee_sats for rival in rivals)
         for payment, sent in self._sent.items():
@@ -218,6 +232,11 @@ class RescueCoins:
         if attempt.has_evidence:
             return len({bool(self.utxos[point].height) for point in inputs}) <= 1
         return len({self.groups[point] for point in inputs}) == 1
+
+
+def was_too_dear(attempt: Attempt) -> bool:
+    """Return True if an attempt was refused, and a node found its fee too high."""
+    return not _FEE_TOO_HIGH.isdisjoint(refusal_codes(attempt))
 
 
 def _is_rescue(payment: Payment) -> bool:

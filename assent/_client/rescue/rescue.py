@@ -22,7 +22,7 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.other_clients import look_during_rescue, taken_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
-from assent._client.rescue.coins import Group
+from assent._client.rescue.coins import Group, was_too_dear
 from assent._client.rescue.events import (
     ApprovalsNeeded,
     PhonesInvited,
@@ -184,9 +184,7 @@ class RescueRun:
             return False
         try:
             sweep = sweep_of_wallet(wallet, self.order)
-        except (
-            UsageError
-        ):  # outbidding costs more than the coins are worth, and the rival may be in no mempool
+        except UsageError:  # apart, the coins are not worth their fees
             return False
         before = {(part.coins, part.rate_kvb) for part in parts}
         taken = taken_coins(wallet)
@@ -200,19 +198,19 @@ class RescueRun:
         return True
 
     def _plan_again(self, command: PaymentCommand, failed: Sequence[Part]) -> bool:
-        """Sort the coins again, as after a refusal for one of them, or after a block with a rival.
+        """Sort the coins again, as after a refusal for one of them or of a raised fee, or after a block with a rival.
 
         Return False, and keep the sweep, if that would only repeat the `failed` transactions.
         """
         wallet, state = command.wallet, command.wallet.ledger.state()
         payments = filter(None, (wallet.ledger.index.load(self._plans[part].payment.id) for part in failed))
-        if self.order.listed or not all(map(_needs_other_coins, payments)):
+        if self.order.listed or not all(_needs_new_plan(payment, self.order) for payment in payments):
             return False
         find_frozen_coins(command.unlock(), wallet, state)
         wallet.sync()
         sweep = sweep_of_wallet(wallet, self.order)
-        planned = {part.coins for part in sweep.parts}
-        if all(part.coins in planned for part in failed):
+        planned = {part.coins: part.rate_kvb for part in sweep.parts}
+        if all(part.coins in planned and planned[part.coins] >= part.rate_kvb for part in failed):
             return False
         done = [p for p in self.sweep.parts if p.coins in self.signed and p.coins not in planned]
         self.sweep = replace(sweep, parts=(*done, *sweep.parts))
@@ -220,10 +218,12 @@ class RescueRun:
         return True
 
 
-def _needs_other_coins(payment: Payment) -> bool:
-    """Return True if a rescue failed for its coins. One that a person has stopped or rejected is not asked again."""
+def _needs_new_plan(payment: Payment, order: RescueOrder) -> bool:
+    """Return True if a rescue failed for its coins or a raised fee, and not because a person stopped or rejected it."""
     has_lost = payment.stop is not None and payment.stop.reason is StopReason.CONFLICT
-    return has_lost or COIN_FROZEN in refusal_codes(payment.attempts[-1])
+    last = payment.attempts[-1]
+    has_overbid = last.record.rate_kvb > order.rate_kvb and was_too_dear(last)
+    return has_lost or has_overbid or COIN_FROZEN in refusal_codes(last)
 
 
 def _settle(command: PaymentCommand, plan: Plan) -> SignedRescue:

@@ -308,7 +308,7 @@ class _Builder:
         if outpoints.isdisjoint(self.coins.rivals.inputs):
             return order.rate_kvb
         vsize = sweep_vsize(order.rescued.wallet, inputs, _destination(order))
-        return max(order.rate_kvb, self.coins.outbidding_rate_kvb(outpoints, vsize))
+        return max(order.rate_kvb, self.coins.outbidding_rate_kvb(inputs, vsize))
 
     def resume(self, attempt: Attempt, rate_kvb: int) -> None:
         group = max(self.coins.groups.get(outpoint, Group.FREE) for outpoint in attempt.inputs)
