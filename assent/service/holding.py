@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 from assent._client.activity import TimedQuestion
 from assent._client.held_programs import Hold, HoldReason, hold_of
@@ -29,6 +30,9 @@ _NODE_WAIT_S = 10.0
 _ALL_WAIT_S = 300.0
 """How long a queue from before the start waits for every coordinator. A dead one must not stop it for good."""
 
+_LAST_CHANCE_MS = 120_000
+"""How long before its deadline a payment stops waiting for them all. Once expired, its program would pay it anew."""
+
 
 class HoldWatch:
     """Asks at the start of a wallet's worker, and again until the coordinators and the node beside have answered."""
@@ -44,9 +48,29 @@ class HoldWatch:
         self._is_node_sure = False
         self._has_tried = False
         self._node_awaited_until = time.monotonic() + _NODE_WAIT_S
-        has_queue = wallet.ledger.index.queue.has_waiting()
-        self._all_awaited_until = time.monotonic() + (_ALL_WAIT_S if has_queue else 0)
+        self._all_awaited_until = time.monotonic() + (_ALL_WAIT_S if self._has_old_queue() else 0)
         self.is_held = False
+
+    def _has_old_queue(self) -> bool:
+        """Return True if a payment may have waited since before the service's start. A worker can start much later."""
+        ledger = self._wallet.ledger
+        _, oldest_ms = ledger.index.queue.waiting()
+        if oldest_ms is None:
+            return False
+        with suppress(OSError):
+            started_ms = 1000 * self._client.party.datadir.control_socket.stat().st_mtime
+            return not started_ms <= oldest_ms <= ledger.now_ms()
+        return True
+
+    def expiring(self) -> set[bytes]:
+        """Return the queued payments that are about to expire, if the queue waits only for a further coordinator."""
+        if not (self._has_tried and self._lacks_only_some()) or self._question.unfinished is not None:
+            return set()
+        queue, now_ms = self._wallet.ledger.index.queue, self._wallet.ledger.now_ms()
+        return set(queue.overdue(now_ms + _LAST_CHANCE_MS)) - set(queue.overdue(now_ms))
+
+    def _lacks_only_some(self) -> bool:
+        return 0 < len(self._question.unheard or ()) < len(self._client.party.need_roster().coordinators)
 
     @property
     def is_first(self) -> bool:
@@ -81,7 +105,7 @@ class HoldWatch:
 
     def _why_blocked(self) -> str:
         unheard = sorted(self._question.unheard or ())
-        if not 0 < len(unheard) < len(self._client.party.need_roster().coordinators):
+        if not self._lacks_only_some():
             return "no coordinator has said whether this client has missed payments, so the queue waits"
         return (
             f"{', '.join(unheard)} did not say whether this client has missed payments, "

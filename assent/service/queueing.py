@@ -11,6 +11,7 @@ from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.service.events import ServiceTrouble
+from assent.service.holding import HoldWatch
 from assent.service.retrying import Retry
 
 __all__ = ["QueueWorker"]
@@ -22,9 +23,14 @@ class QueueWorker:
     """Takes one wallet's queued payments up to their first draft. One that must wait does not hold up the others."""
 
     def __init__(
-        self, client: ClientSession, wallet: SyncedWallet, settings: ServiceConfig, limit: BatchLimit
+        self,
+        client: ClientSession,
+        wallet: SyncedWallet,
+        settings: ServiceConfig,
+        limit: BatchLimit,
+        hold: HoldWatch,
     ) -> None:
-        self._limit = limit
+        self._limit, self._hold = limit, hold
         self._client, self._wallet, self._settings = client, wallet, settings
         self._authority = Authority.of(client, wallet.ledger.wallet_id)
         self._batching, self._retry = Retry(_LONGEST_RETRY_S), Retry(_LONGEST_RETRY_S)
@@ -34,10 +40,13 @@ class QueueWorker:
     def step(self, state: PaymentState) -> bool:
         """Form the batches that are due, and draft some payments. Return True if anything may have been recorded."""
         ledger = self._wallet.ledger
-        if not (state.graph.is_current and ledger.has_asked and ledger.index.queue.has_waiting()):
+        if not (state.graph.is_current and ledger.index.queue.has_waiting()):
             return False
+        if not ledger.has_asked:
+            expiring = self._hold.expiring()
+            return bool(expiring) and self._draft(state, set(ledger.index.queue.all_waiting()) - expiring)
         has_batched = self._form_batches()
-        return self._draft(state) or has_batched
+        return self._draft(state, set()) or has_batched
 
     def _form_batches(self) -> bool:
         ledger, settings = self._wallet.ledger, self._settings
@@ -51,14 +60,14 @@ class QueueWorker:
         self._batching.postpone()  # only forged records are left, which expire
         return False
 
-    def _draft(self, state: PaymentState) -> bool:
+    def _draft(self, state: PaymentState, skip: set[bytes]) -> bool:
         wallet, coins = self._wallet, self._coins_stamp()
         if coins != self._coins:
             self._retry.restart()
         if self._retry.is_due:
             self._blocked.clear()
         self._coins = coins
-        if not (ids := next_to_draft(wallet, state, self._blocked)):
+        if not (ids := next_to_draft(wallet, state, self._blocked | skip)):
             return False
         if self._client.party.need_roster().has_had_several_clients:
             look_at_other_clients(self._client, wallet)

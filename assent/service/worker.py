@@ -61,9 +61,9 @@ class WalletWorker:
         self._client, self._datadir, self._wallet = client, client.party.datadir, wallet
         self._signer = ServiceSigner(wallet, requests)
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
-        self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit)
         self._suspended = SuspendedDevices(client, wallet)
         self._hold = HoldWatch(client, wallet)
+        self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit, self._hold)
         self._rounds = Rounds(client, wallet, self._driver, self._signer, self._suspended)
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -11,8 +12,11 @@ from worlds.two_offices import Offices
 
 from assent._client.held_programs import hold_of
 from assent._client.lost_requests import LostRequests, NodeAnswer, find_lost_requests
+from assent._client.payments.batches import BatchLimit
 from assent._client.payments.missed_requests import ask_for_missed
+from assent._client.service_config import ServiceConfig
 from assent.service.holding import HoldWatch
+from assent.service.queueing import QueueWorker
 from cluster.admin.node_queries import NodeQueries
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.heads import QuarantineRecord
@@ -132,6 +136,32 @@ def test_an_old_queue_waits_five_minutes_for_a_silent_coordinator(restored, retu
             restored.silence("relay")  # its earlier answer still counts
         assert watch.ask(ledger.state()) and ledger.has_asked
         assert (hold_of(ledger.client_wallets(), ledger.wallet_id) is not None) == returns
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_late_worker_waits_only_if_its_queue_is_older_than_the_service(restored, is_old):
+    restored.queue("19")
+    with restored.opened() as (client, wallet):
+        ledger, socket = wallet.ledger, client.party.datadir.control_socket
+        started_s = ledger.index.queue.waiting()[1] / 1000 + (1 if is_old else -1)
+        socket.touch()
+        os.utime(socket, (started_s, started_s))
+        assert HoldWatch(client, wallet).ask(ledger.state()) and ledger.has_asked != is_old
+
+
+@pytest.mark.parametrize("silent", [["coord"], ["coord", "relay"]])
+def test_one_answer_is_enough_for_a_payment_that_is_about_to_expire(restored, silent):
+    restored.silence(*silent)
+    patient, pressed = restored.queue("19"), restored.queue("20", life_ms=100_000)
+    with restored.opened() as (client, wallet):
+        ledger, watch = wallet.ledger, HoldWatch(client, wallet)
+        queue = QueueWorker(client, wallet, ServiceConfig(), BatchLimit(), watch)
+        watch.ask(ledger.state())
+        queue.step(ledger.state())
+        assert not queue.step(ledger.state())
+        assert set(ledger.index.queue.all_waiting()) == (
+            {patient, pressed} if "relay" in silent else {patient}
+        )
 
 
 @pytest.mark.parametrize("asker", ["command", "worker"])
