@@ -544,10 +544,10 @@ class World:
         assert isinstance(machine, Person)
         return machine
 
-    def says(self, name: str, request_id: bytes, yes: bool) -> None:
+    def says(self, name: str, request_id: bytes, yes: bool, *, ms: int = 60_000) -> None:
         """Make an approver fetch a request and approve or reject it."""
         self.perform(name, self.person(name).look(None, self.now, self.entropy()))
-        if not self.run(lambda: request_id in self.person(name).views):
+        if not self.run(lambda: request_id in self.person(name).views, ms=ms):
             raise AssertionError(
                 f"{name} cannot read it: {self.person(name).trouble} {self.person(name).unread}"
             )
