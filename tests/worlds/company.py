@@ -53,13 +53,13 @@ class Company:
     def request_id(self) -> bytes:
         return self.view.subject.request_id
 
-    def says(self, name: str, yes: bool = True) -> None:
+    def says(self, name: str, yes: bool = True, *, extra_ms: int = 0) -> None:
         """Make an approver reply, and wait until every running node has acknowledged the reply."""
-        self.world.says(name, self.request_id, yes)
+        self.world.says(name, self.request_id, yes, ms=60_000 + extra_ms)
         view = self.world.person(name).views[self.request_id]
         running = sum(self.world.seats[node].machine is not None for node in self.world.node_names)
         assert self.world.run(
-            lambda: len(view.acknowledged_nodes()) >= running or view.state == "final", ms=20_000
+            lambda: len(view.acknowledged_nodes()) >= running or view.state == "final", ms=20_000 + extra_ms
         )
 
     def signed(self, ms: int = 20_000) -> bool:

@@ -233,7 +233,7 @@ def test_messages_may_be_lost_and_come_twice(seed: int) -> None:
     company.world.hook = rough(company.world.random, lose=0.3, repeat=0.2, alter=0.05, late_ms=300)
     for name in ("ann", "bob"):
         # A fetch takes three round trips. Over half of them fail, and each is repeated after up to 8 s.
-        company.world.says(name, company.request_id, True, ms=5 * 60_000)
+        company.says(name, extra_ms=4 * 60_000)
     assert company.signed(ms=20 * 60_000)  # a verdict that was lost is asked for again when it is stale
 
 
