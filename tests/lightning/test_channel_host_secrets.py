@@ -128,7 +128,7 @@ def test_the_host_holds_no_share_no_nonce_and_no_secret_of_an_unopened_lock(worl
     opened = {locks[lock_label(key, Purpose.SECRET, book, number)] for number in (0, 1)}
     assert held_by_host(world) <= opened
     shares, nonces, _ = written_down(world)
-    in_member = search({*shares, *nonces}, memory_of(cluster.running["home"].pid))
+    in_members = [search({*shares, *nonces}, memory_of(cluster.running[name].pid)) for name in cluster.nodes]
     world.close(channel, "--force")
     commitment = world.spender(channel["funding_txid"], channel["funding_vout"])
     world.btcd.mine(1 + channel["exit_delay_blocks"])
@@ -138,7 +138,8 @@ def test_the_host_holds_no_share_no_nonce_and_no_secret_of_an_unopened_lock(worl
 
     # The same search does find secrets where they are.
     assert len(shares) == 3 and len(nonces) > 20
-    assert len(in_member & shares) == 1 and in_member & nonces
+    signers = [secrets for secrets in in_members if secrets & nonces]  # the host picks the quickest two
+    assert len(signers) >= 2 and all(len(secrets & shares) == 1 for secrets in signers)
     planted = locks[lock_label(key, Purpose.EXIT, book, 3)]
     file = cluster.datadir(COORDINATOR) / NETWORK / "planted"
     file.write_bytes(b"odd" + planted)
