@@ -170,7 +170,7 @@ class Coordinator:
             self.refusals.has_backlog,
             self._closing.has_backlog,
             self.running_freezes.has_backlog,
-            lambda node: not self.members.is_level(node),
+            self.members.has_backlog,
         )
 
     def _resend(self, node: bytes, turn: Turn) -> None:

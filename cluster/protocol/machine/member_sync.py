@@ -22,6 +22,7 @@ from cluster.protocol.members.exchange import (
     held_statement,
     is_countdown,
     lacking,
+    optional_slots,
     without_countdowns,
 )
 from cluster.protocol.messages.codec import BadMessage, Message
@@ -164,6 +165,16 @@ class MemberSync:
             return False
         differing = (peer.inventory or frozenset()) ^ self._catalogue(key)[1]
         return not (differing if with_countdowns else without_countdowns(differing))
+
+    def has_backlog(self, key: bytes) -> bool:
+        """Return True if a peer may lack a link, a proposal, a refusal, or the newest version of a statement."""
+        peer = self._peers.get(key)
+        if peer is None:
+            return True
+        theirs = peer.inventory or frozenset()
+        missing = without_countdowns(self._catalogue(key)[1] - theirs)
+        optional = optional_slots(self.board) - {held.key for held in theirs} if missing else set()
+        return any(held.key not in optional for held in missing)
 
     def has_link(self, key: bytes, epoch_id: bytes) -> bool:
         """Return True if a peer has listed the link that begins this epoch."""

@@ -18,6 +18,7 @@ from cluster.protocol.members.quorum import counted_signatures, majority, suffic
 from cluster.protocol.members.statements import (
     LINK,
     MAX_SERIAL,
+    Answer,
     Countdown,
     Edits,
     Proposal,
@@ -103,6 +104,22 @@ def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
     votes = (vote for change in board.open.values() for vote in board.votes(change.id).values())
     statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
     return (signed for signed in statements if board.hears(signed.author))
+
+
+def optional_slots(board: Board) -> set[bytes]:
+    """Return the inventory keys of the statements that can stop no change at a node which has no version of them.
+
+    A node outside some wallet never accepts those that only this wallet still needs.
+    """
+    slots = {said.id[:16] for said in board.dealings.live()}
+    for signed in _proposals_and_votes(board):
+        if isinstance(signed.body, Vote):
+            is_optional = signed.body.answer != Answer.NO
+        else:
+            is_optional = not board.history.current.has(signed.author)
+        if is_optional:
+            slots.add(held_statement(signed).key)
+    return slots
 
 
 def _held_link(key: bytes, link: Link) -> Held:
