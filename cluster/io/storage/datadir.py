@@ -16,9 +16,10 @@ from cluster.io.storage.files import check_private_directory, environment_path, 
 __all__ = ["DataDir", "DataDirLock"]
 
 _FIRST_RETRY_S, _RETRY_S = 0.005, 0.05
+"""The interval between attempts to take a lock that another process holds."""
+
 _MOST_WAITS = 6
 _MARK_BYTES = 8
-"""The interval between attempts to take a lock that another process holds."""
 
 
 class DataDirLock:

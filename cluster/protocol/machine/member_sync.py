@@ -25,6 +25,7 @@ from cluster.protocol.members.exchange import (
     optional_slots,
     without_countdowns,
 )
+from cluster.protocol.members.statements import statement_id
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.hello import is_too_old, too_old_text
 from cluster.protocol.messages.kinds import Header, Kind
@@ -51,6 +52,9 @@ class _Peer:
     """The board's version and the peer's inventory when the last message was sent."""
     due_ms: int = 0
     sent_older: tuple[bytes, ...] = ()
+    offered: frozenset[Held] = frozenset()
+    """The statements in its last message. The board had the version `offered_at` once it had read them."""
+    offered_at: int = -1
 
 
 class MemberSync:
@@ -122,6 +126,9 @@ class MemberSync:
         accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
         peer = self._peers[sender]
         peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
+        versions = {statement_id(statement)[:16] for statement in statements}
+        peer.offered = frozenset(held for held in body.inventory if held.version in versions)
+        peer.offered_at = self.board.version
         self.older[sender] = body.older
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
@@ -159,11 +166,16 @@ class MemberSync:
         return key in self._peers
 
     def is_level(self, key: bytes, *, with_countdowns: bool = False) -> bool:
-        """Return True if a peer is known to hold the same links and statements as this machine."""
+        """Return True if a peer is known to hold the same links and statements as this machine.
+
+        Statements that this machine has read and cannot use do not count, such as votes for a wallet that it lacks.
+        """
         peer = self._peers.get(key)
         if peer is None:
             return False
         differing = (peer.inventory or frozenset()) ^ self._catalogue(key)[1]
+        if peer.offered_at == self.board.version:
+            differing -= peer.offered
         return not (differing if with_countdowns else without_countdowns(differing))
 
     def has_backlog(self, key: bytes) -> bool:
@@ -173,7 +185,7 @@ class MemberSync:
             return True
         theirs = peer.inventory or frozenset()
         missing = without_countdowns(self._catalogue(key)[1] - theirs)
-        optional = optional_slots(self.board) - {held.key for held in theirs} if missing else set()
+        optional = optional_slots(self.board, {held.key for held in theirs}) if missing else set()
         return any(held.key not in optional for held in missing)
 
     def has_link(self, key: bytes, epoch_id: bytes) -> bool:

@@ -106,20 +106,30 @@ def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
     return (signed for signed in statements if board.hears(signed.author))
 
 
-def optional_slots(board: Board) -> set[bytes]:
-    """Return the inventory keys of the statements that can stop no change at a node which has no version of them.
+def optional_slots(board: Board, listed: set[bytes]) -> set[bytes]:
+    """Return the inventory keys of the statements that can stop no change at a node which lists these keys.
 
     A node outside some wallet never accepts those that only this wallet still needs.
     """
     slots = {said.id[:16] for said in board.dealings.live()}
+    # A node that still has a change open lists at least its own vote on it.
+    finished = {
+        key
+        for key in filter(board.linked, board.open)
+        if listed.isdisjoint(_slot(node.identity, key) for node in board.roster.nodes)
+    }
     for signed in _proposals_and_votes(board):
         if isinstance(signed.body, Vote):
-            is_optional = signed.body.answer != Answer.NO
+            is_optional = signed.body.answer != Answer.NO or signed.body.proposal_id in finished
         else:
             is_optional = not board.history.current.has(signed.author)
         if is_optional:
             slots.add(held_statement(signed).key)
-    return slots
+    return slots - listed
+
+
+def _slot(author: bytes, proposal_id: bytes) -> bytes:
+    return tagged_hash("assent/members/slot", author, proposal_id)[:16]
 
 
 def _held_link(key: bytes, link: Link) -> Held:
@@ -133,9 +143,7 @@ def _held_link(key: bytes, link: Link) -> Held:
 def held_statement(signed: Versioned) -> Held:
     """Return the inventory entry of a proposal, vote or countdown."""
     body = signed.body
-    slot = tagged_hash(
-        "assent/members/slot", signed.author, b"" if isinstance(body, Proposal) else body.proposal_id
-    )
+    slot = _slot(signed.author, b"" if isinstance(body, Proposal) else body.proposal_id)
     key = _COUNTDOWN_SLOT + slot if isinstance(body, Countdown) else slot
     return Held(key[:16], body.serial, signed.id[:16])
 
