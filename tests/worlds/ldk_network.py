@@ -87,7 +87,9 @@ class LdkNetwork:
 def ldk_network(root: Path, btcd: Btcd) -> Iterator[LdkNetwork]:
     """Run the hub and the shop."""
     with ExitStack() as stack:
-        hub, shop = (stack.enter_context(Lnd(root / name, btcd, _FLAGS)) for name in ("hub", "shop"))
+        # The hub forwards over either channel, so a blinded path back to it may return by the same one.
+        flags = (*_FLAGS, "--allow-circular-route")
+        hub, shop = (stack.enter_context(Lnd(root / name, btcd, flags)) for name in ("hub", "shop"))
         hub.fund(3 * CHANNEL_SATS)
         hub.connect(shop)
         opening = partial(
