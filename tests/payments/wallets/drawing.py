@@ -92,6 +92,8 @@ _thread = lru_cache(TaskThread)
 def _save_time(patch):
     """Share derived addresses and the service's thread, and skip each command's check of the installation."""
     patch.setattr("assent.service.requests.TaskThread", _thread)
+    # The spare is mostly off, and the service runs only for a few rounds, so no queue would ever be paid.
+    patch.setattr("assent.service.holding._ALL_WAIT_S", 0)
     patch.setattr(PublicWallet, "script", _script)
     patch.setattr("assent.cli.commands._check_ownership", lambda arguments: None)
 
