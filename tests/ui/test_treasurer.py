@@ -71,5 +71,6 @@ def test_a_freeze_ends_the_wait_for_a_spare_coordinator_that_is_off():
         b"spare": SimpleNamespace(connected=connected, is_dialling=lambda: True, state=None)
     }
     connection._driver, connection.wait, connection.send = SimpleNamespace(run=wait), wait, lambda step: None
+    connection.meanwhile, connection._meanwhile_s = None, 0.0
     link._look()
     assert ended == [True, True]

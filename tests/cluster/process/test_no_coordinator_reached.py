@@ -12,6 +12,7 @@ def test_every_coordinator_is_named():
     entries = {name: SimpleNamespace(name=name, endpoint=f"tcp://{name}:7711") for name in ("relay", "spare")}
     connection = SimpleNamespace(_entries=entries, _driver=SimpleNamespace(run=lambda until: False))
     connection._endpoints, connection._await_dialling = {}, lambda endpoints: None
+    connection._clock_s = lambda: 0.0
     with pytest.raises(
         PeerError, match="relay at tcp://relay:7711 and coordinator spare at tcp://spare:7711"
     ):
