@@ -41,14 +41,12 @@ def flooder_words(cluster: LocalCluster, name: str, size: int) -> list[str]:
 def flood(command: list[str]) -> Iterator[subprocess.Popen[str]]:
     """Run the flood for the duration of the `with` block, which starts once the flood is under way."""
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdin is not None
         assert process.stdout is not None
         process.stdout.readline()
         try:
             yield process
         finally:
-            process.stdin.close()
-            process.wait(10)
+            process.kill()
 
 
 def tables() -> Iterator[Table]:

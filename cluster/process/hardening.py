@@ -24,6 +24,10 @@ WANTED_DESCRIPTORS = 8_192
 _PR_SET_DUMPABLE = 4
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
 _CAP_IPC_LOCK = 14
+_M_TRIM_THRESHOLD = -1
+_M_MMAP_THRESHOLD = -3
+_LARGE_BLOCK_BYTES = 128 * 1024
+_SPARE_HEAP_BYTES = 2 * 1024**2
 
 
 def conceal_process() -> None:
@@ -62,8 +66,9 @@ def lock_memory(most_bytes: int) -> str:
 def bound_memory(most_bytes: int) -> str:
     """Limit the address space, so that a flood of messages kills this process rather than the whole machine.
 
-    Return "" on success, or the reason for failure.
+    Also make the allocator return large blocks to the system. Return "" on success, or the reason for failure.
     """
+    _unmap_large_blocks_when_freed()
     _, hard = resource.getrlimit(resource.RLIMIT_AS)
     bound = most_bytes if hard == resource.RLIM_INFINITY else min(most_bytes, hard)
     try:
@@ -80,6 +85,18 @@ def raise_descriptors() -> None:
     if soft != resource.RLIM_INFINITY and soft < wanted:
         with suppress(ValueError, OSError):  # macOS has a cap that the hard limit does not show
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def _unmap_large_blocks_when_freed() -> None:
+    """Fix glibc's thresholds, so that the memory of a backlog of large messages is returned once it is read.
+
+    By default, glibc puts large blocks on the heap after it has freed the first. One small block above them then
+    keeps them all resident. `malloc_trim` is no cure, because it cannot release locked pages inside the heap.
+    """
+    mallopt = getattr(_libc(), "mallopt", None)  # macOS lacks it
+    if mallopt is not None:
+        mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, _SPARE_HEAP_BYTES)  # or the heap would shrink and grow for every request
 
 
 def _may_lock(hard: int, most_bytes: int) -> bool:

@@ -23,13 +23,14 @@ def main() -> None:
     endpoint, server, secret, size = sys.argv[1:]
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     message = os.urandom(int(size))
+    is_small = len(message) <= zmq.COPY_THRESHOLD  # copies of a large one would fill this process's memory
     sent, said = 0, time.monotonic()
     message_signer = connect(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
     connected = time.monotonic()
     while not select.select([sys.stdin], [], [], 0)[0]:
         try:
             for _ in range(AT_ONCE):
-                message_signer.send_multipart([message, SIGNATURE], zmq.DONTWAIT)
+                message_signer.send_multipart([message, SIGNATURE], zmq.DONTWAIT, copy=is_small)
                 sent += 1
         except zmq.Again:
             message_signer.poll(1, zmq.POLLOUT)

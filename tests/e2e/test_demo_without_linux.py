@@ -27,7 +27,7 @@ def getsockopt(self, level, option, *size):
     return {1: struct.pack("2I68x", 0, uid), 2: struct.pack("i", pid)}[option]
 
 def call_of(self, name):
-    if name.startswith(("prctl", "inotify", "mlockall")):
+    if name.startswith(("prctl", "inotify", "mlockall", "mallopt")):
         raise AttributeError(name)
     return find_call(self, name)
 

@@ -1,6 +1,7 @@
 """The coordinator keeps serving under floods from unauthenticated peers and from a member.
 
-These tests check only success and bounded memory; `python -m bench flood` measures the slowdown.
+These tests check that it signs, that strangers cost little memory, and that the memory of a member's flood is
+returned afterwards. `python -m bench flood` measures the slowdown.
 """
 
 from __future__ import annotations
@@ -114,7 +115,9 @@ def test_a_member_that_floods_is_put_off_and_the_others_sign(cluster: CrashClust
     counted = traffic(cluster)
     assert counted["flooded"] > 200
     assert counted["put_off"] >= 1
-    print(f"\nthe coordinator's memory: {before:.1f} MiB before, {resident_mib(pid):.1f} after; {counted}")
-    assert resident_mib(pid) - before < 100
+    eventually(  # the flood's last messages may still be queued
+        lambda: resident_mib(pid) - before < 100,
+        lambda: f"the coordinator had {before:.1f} MiB, and keeps {resident_mib(pid):.1f}; {counted}",
+    )
     cluster.start("offline")
     await_line(cluster, "offline")

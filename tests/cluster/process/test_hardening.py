@@ -7,6 +7,7 @@ leak.
 from __future__ import annotations
 
 import os
+import platform
 import resource
 import subprocess
 import sys
@@ -116,6 +117,27 @@ def test_a_crash_leaves_no_core() -> None:
     here = Path("/proc/sys/kernel/core_pattern").read_text().strip() == "core"
     if here and resource.getrlimit(resource.RLIMIT_CORE)[1]:
         assert run(CORE, "as it is", MOST_CORE) == ["aborted True", "core True True"]
+
+
+BACKLOG = """
+def resident_mib():
+    return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize() >> 20
+
+size = 500_000
+b"x" * (2 * size)  # any process has freed a large block by the time that it runs
+if hardened:
+    hardening.bound_memory(hardening.MEMORY_BYTES)
+before = resident_mib()
+backlog = [b"x" * size for _ in range(200)]
+del backlog[:-1]
+print(resident_mib() - before)
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc needs the setting")
+def test_the_memory_of_a_backlog_of_large_messages_is_returned() -> None:
+    assert int(run(BACKLOG)[0]) < 10
+    assert int(run(BACKLOG, "as it is")[0]) > 80
 
 
 BOUND = """

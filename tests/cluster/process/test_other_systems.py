@@ -20,6 +20,7 @@ from cluster.process.unix_sockets import at_path, clear_stale, listen
 def test_a_limit_that_the_system_refuses_stops_no_start(monkeypatch, refusal):
     monkeypatch.setattr(resource, "getrlimit", lambda kind: (256, resource.RLIM_INFINITY))
     monkeypatch.setattr(resource, "setrlimit", Mock(side_effect=refusal))
+    monkeypatch.setattr(hardening, "_libc", object)  # a C library without `mallopt`
     hardening.raise_descriptors()
     assert bool(hardening.bound_memory(hardening.MEMORY_BYTES)) == (refusal is not None)
     assert resource.setrlimit.call_count == 2
