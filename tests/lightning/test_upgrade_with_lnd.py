@@ -47,16 +47,22 @@ class Upgrade:
 
         bill = lnd.invoice(SENT_SATS)
         world.returns_to(lnd, self.channel)
+        is_in_flight = False
 
         def pay_once_connected():
+            nonlocal is_in_flight
             # A restarted member has lost its nonce, so the host reconnects, also in the middle of a payment. Only lnd
             # has an address to dial. The same command then follows the payment, or tries it again.
             world.called_by(lnd)
             done = world.pay(bill, wait_s=10)
+            if is_in_flight and done.code and done.facts["error"]["code"] == "invoice-already-paid":
+                return True  # it settled between two commands
+            is_in_flight = done.code == Waiting.exit_code
             is_away = done.code and "payment-peer-away" in done.facts["error"]["text"]
-            return None if is_away or done.code == Waiting.exit_code else done
+            return None if is_away or is_in_flight else done.need()["preimage"]
 
-        assert world.until("lnd stays connected", pay_once_connected).need()["preimage"]
+        world.until("lnd stays connected", pay_once_connected)
+        world.until("lnd is paid", lambda: lnd.is_settled(bill))
         assert lnd.pay(invoice) and world.receipt(invoice)
         self.ours_sats += RECEIVED_SATS - SENT_SATS
         world.reaches(self.channel, phase="open", ours_sats=self.ours_sats - held_sats)
