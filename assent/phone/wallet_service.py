@@ -86,7 +86,7 @@ class PhoneWalletService:
 
     It only stores instructions. The wallet service's driver then requests and broadcasts them like any others.
     `payers` names the nodes that may pay and cancel. None allows every node of the wallet. `barred()` returns the
-    identity keys of those that may only look, because the owner of this device has suspended them.
+    identity keys that the owner of this device has suspended. Such a node may only look, and such an approver may not.
 
     An approver's phone may only view the wallet. All payments are requested under this client's name, so if an
     approver could pay, no policy could stop them from approving their own payment.
@@ -126,6 +126,8 @@ class PhoneWalletService:
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
         wish = request.wish
+        if self.roster.role_of(sender) == "person":
+            self._check_approver(sender, request.wallet_id)
         if isinstance(wish, payloads.GetLane):
             return self._lane(sender, request.wallet_id)
         if isinstance(wish, payloads.GetPrice):
@@ -137,6 +139,15 @@ class PhoneWalletService:
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
         return self._use_wallet(sender, request.wallet_id, wish)
+
+    def _check_approver(self, sender: bytes, wallet_id: bytes) -> None:
+        """Refuse an approver who is suspended here or does not count in the wallet, such as one who has left."""
+        self._check_not_barred(sender)
+        if not self.roster.counts_in(sender, wallet_id):
+            raise Refused(
+                f"{self.roster.name_of(sender)} does not count in this wallet; see `assent member list`",
+                code="not-a-payer",
+            )
 
     def _use_wallet(self, sender: bytes, wallet_id: bytes, wish: _AboutWallet) -> Result:
         device = self.roster.name_of(sender)

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from assent._calls import UnlockedKeys
 from assent._client.approver import approver
+from assent._client.approver.policies import NodePolicies, read_policies
 from assent._client.client_device import no_service_text
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
@@ -123,6 +124,12 @@ class Treasurer:
             if time.monotonic() > deadline_s - (0 if call.replies else _ANSWER_S - 2 * _LOOK_S):
                 raise PeerError("the first device does not answer", code="first-device-unreachable")
         return answer
+
+    def policies(self, name: str) -> NodePolicies:
+        """Ask a wallet's nodes for their policies. A freeze ends the wait."""
+        return self._run(
+            lambda link: read_policies(link.connection, link.wallet(name), lambda: link.has_freeze_waiting)
+        )
 
     def connected(self, task: Callable[[PersonConnection], T]) -> T:
         """Run one of an approver's workflows on the connection."""

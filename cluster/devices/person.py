@@ -19,6 +19,7 @@ from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
+from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
@@ -45,6 +46,7 @@ from cluster.protocol.messages.kinds import (
     Status,
     WalletShown,
 )
+from cluster.protocol.messages.policy_queries import PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
@@ -100,6 +102,7 @@ class Person(Device):
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
         self.nodes: dict[bytes, NodeView] = {}
         self._calls: dict[bytes, ServiceCall] = {}
+        self.policy_search: PolicySearch | None = None
         self._follow_shares()
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
@@ -214,6 +217,13 @@ class Person(Device):
             self._query("nodes", turn, self.coordinator)
         return self._end(turn)
 
+    def look_at_policies(self, wallet: Wallet, now: Now, entropy: bytes) -> tuple[PolicySearch, Step]:
+        """Ask a wallet's nodes for their policies, until they answer or `policy_search` is set to None."""
+        turn = self._turn(now, entropy)
+        self.policy_search = PolicySearch(wallet, self._greetings, turn)
+        self.policy_search.ask(self.coordinator, turn)
+        return self.policy_search, self._end(turn)
+
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
         """Send a signed request to the wallet service beside each of the `relays`. The call collects the replies."""
         turn = self._turn(now, entropy)
@@ -303,6 +313,7 @@ class Person(Device):
         self._fetch(turn)
         self.changes.ask(turn)
         self.freezes.ask(turn)
+        self._ask_for_policies(turn)
         again = []
         for request_id in self._to_poll(turn.now.monotonic_ms):
             view = self.views[request_id]
@@ -312,6 +323,10 @@ class Person(Device):
                 if view.said is not None and not view.acknowledged_nodes():
                     again.append(Outgoing(coordinator, view.said.letter, view.said.signature))
         return again
+
+    def _ask_for_policies(self, turn: Turn) -> None:
+        if self.policy_search is not None:
+            self.policy_search.ask(self.coordinator, turn)
 
     def _fetch(self, turn: Turn) -> None:
         """Fetch the list of open requests, then up to MAX_FETCHED missing wallets and requests, with retries."""
@@ -352,6 +367,7 @@ class Person(Device):
                 ahead_ms = turn.now.wall_ms - hello.clock_ms
                 self._ahead_ms[sender] = ahead_ms if abs(ahead_ms) > CLOCK_SKEW_MS else 0
                 check_versions(hello)
+                self._ask_for_policies(turn)
             case Status() as status if request_id in self.views:
                 about = (self._message_signer.public, self.roster.cluster_id)
                 self.views[request_id].receive(status, sender, turn.now.wall_ms, *about)
@@ -367,6 +383,9 @@ class Person(Device):
             case WalletRelayReply() as relayed:
                 if request_id in self._calls:
                     self._calls[request_id].receive(sender, relayed)
+            case PolicyQueryRelay():
+                if self.policy_search is not None:
+                    self.policy_search.receive(message)
             case FreezeRelay() as relay:
                 self.freezes.receive(relay)
             case PolicyRelay() as relay:

@@ -97,6 +97,7 @@ from cluster.protocol.messages.policies import (
     PolicyReceipt,
     PolicyRelay,
 )
+from cluster.protocol.messages.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.signing import (
     MAX_CODES,
     MAX_FINAL_BYTES,
@@ -211,6 +212,9 @@ class Kind(IntEnum):
     POLICY_RELAY = 53
     POLICY_RECEIPT = 54
     CHANGE_LIST = 55
+    POLICY_QUERY = 56
+    POLICY_ANSWER = 57
+    POLICY_QUERY_RELAY = 58
     CLOCK_ASK = 60
     CLOCK_SAID = 61
     CLOCK_RELAY = 62
@@ -310,6 +314,7 @@ Body = (
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
+    | PolicyQuery | PolicyAnswer | PolicyQueryRelay
     | PayeeProposal | PayeeReply | PayeeReport | Payees
     | ClockAsk | ClockReply | ClockRelay
     | FreezeRequest | FreezeReceipt | FreezeRelay | RunningFreezes
@@ -500,6 +505,11 @@ KINDS: dict[Kind, KindRule] = {
     Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
     Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the approver's consent", "is ignored"),
+    Kind.POLICY_QUERY: _rule(PolicyQuery, 1024, "person", "nothing", "another answer, rate-limited"),
+    Kind.POLICY_ANSWER: _rule(PolicyAnswer, 514 * 1024, "node", "the policy", "is ignored"),
+    Kind.POLICY_QUERY_RELAY: _rule(
+        PolicyQueryRelay, 515 * 1024, "coordinator", "nothing", "as the inner message"
+    ),
     Kind.PAYEE_PROPOSAL: _rule(PayeeProposal, 2 * 1024, "", "the proposal", "is ignored"),
     Kind.PAYEE_REPLY: _rule(PayeeReply, 1024, "", "the reply", "is ignored"),
     Kind.PAYEE_REPORT: _rule(PayeeReport, 8 * 1024, "", "the end of the proposal", "replaces the older one"),

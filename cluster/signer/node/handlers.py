@@ -54,6 +54,7 @@ from cluster.signer.node.kept_settings import SettingsKeeper
 from cluster.signer.node.keygen import KeygenHandler
 from cluster.signer.node.members import MemberHandler
 from cluster.signer.node.policies import PolicyHandler
+from cluster.signer.node.policy_queries import PolicyQueryHandler
 from cluster.signer.node.rebuilding import HoldingHandler
 from cluster.signer.node.rejections import RejectionPasser
 from cluster.signer.node.rescue_gate import RescueGate
@@ -251,6 +252,8 @@ class Handlers:
         route([Kind.CLOCK_RELAY], self.clocks.receive)
         route([Kind.HEAD_RELAY], self.heads.receive)
         route([Kind.POLICY_RELAY], self.policies.receive)
+        queries = PolicyQueryHandler(self.roster, self.me, self.judge, self.keygen.wallets)
+        route([Kind.POLICY_QUERY_RELAY], queries.receive)
         route([Kind.SWAPS_RELAY], self._swaps.receive)
         route([Kind.TRIAL_RELAY], self._trials.receive)
         route([Kind.MEMBERS], self.members.sync.carry)
