@@ -20,7 +20,6 @@ from cluster.io.state_store.checking import (
     check_store,
     take_inventory,
 )
-from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.state_store.findings import Code, Finding, Seen, StoreFault, judge
 from cluster.io.state_store.mark_file import MarkFile
 from cluster.io.state_store.reading import look
@@ -41,7 +40,7 @@ _PROGRESS_INTERVAL_S = 3
 class StoreSummary(Struct, frozen=True):
     """The basic facts about a node's state store (remote encrypted copy of its records).
 
-    `kind` is `directory`, or `vss` for a storage server. `records` is the number of records, and `head` is the
+    `kind` is `directory`, `vss` or `postgres`. `records` is the number of records, and `head` is the
     hex hash of the newest.
     """
 
@@ -187,8 +186,7 @@ class NodeStore:
         return closing(open_store(self._location, self._keys))
 
     def _summary(self, head: Head) -> tuple[str, str, str, int, str]:
-        kind = "directory" if isinstance(self._location, DirectoryLocation) else "vss"
-        return kind, self._where, self._sealer.store_id, head.height, head.hash.hex()
+        return self._location.kind, self._where, self._sealer.store_id, head.height, head.hash.hex()
 
     def _result(self, checked: Checked, node_height: int, compared_with: str) -> StoreCheck:
         finding, head = checked.finding, checked.position.end

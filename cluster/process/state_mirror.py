@@ -11,7 +11,7 @@ from pathlib import Path
 from cluster.errors import ConfigError
 from cluster.io.settings.user_files import unwrapped
 from cluster.io.state_store import DirectoryStore, StateStore
-from cluster.io.state_store.config import DirectoryLocation, StoreLocation, VssLocation, address_of
+from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, address_of
 from cluster.io.state_store.mark_file import MarkFile
 from cluster.io.state_store.mirror import Mirror
 from cluster.io.state_store.sealing import Sealer, default_store_id
@@ -30,7 +30,7 @@ SLOW_START_S = 15.0
 """How much longer it waits if no request has failed by then, since the read takes several round trips."""
 
 ANSWER_S = 10.0
-"""The timeout for one request to a VSS server."""
+"""The timeout for one request to a server."""
 
 MAX_TOKEN_BYTES = 16 * 1024
 
@@ -42,6 +42,8 @@ def sealer_of(location: StoreLocation, keys: Keys) -> Sealer:
 
 def where_of(location: StoreLocation) -> str:
     """Return the path or URL of the node's remote backup (state store), for display."""
+    if isinstance(location, PostgresLocation):
+        return location.parsed().where
     return str(location.path) if isinstance(location, DirectoryLocation) else location.url
 
 
@@ -50,6 +52,8 @@ def open_store(location: StoreLocation, keys: Keys) -> StateStore:
     store_id = sealer_of(location, keys).store_id
     if isinstance(location, DirectoryLocation):
         return DirectoryStore(location.path, store_id)
+    if isinstance(location, PostgresLocation):
+        return _open_postgres(location, store_id)
     try:
         from cluster.io.state_store.vss import VssStore, bearer_login, signature_login
     except ImportError:
@@ -88,7 +92,7 @@ def start_mirror(
 
     Raise StateError if the store is inconsistent with the local record log.
     """
-    if isinstance(location, VssLocation):
+    if not isinstance(location, DirectoryLocation):
         # Report a missing package or file now, rather than later from the thread.
         open_store(location, keys).close()
     mirror = Mirror(
@@ -102,6 +106,19 @@ def start_mirror(
     mirror.begin(party.store, START_BOUND_S, SLOW_START_S)
     stack.callback(mirror.close)
     return mirror
+
+
+def _open_postgres(location: PostgresLocation, store_id: str) -> StateStore:
+    try:
+        from cluster.io.state_store.postgres import PostgresStore
+    except ImportError as error:
+        missing = (
+            "the package psycopg, which is not installed; install assent[postgres]"
+            if isinstance(error, ModuleNotFoundError)
+            else "the library libpq, which was not found; install it (Debian and Ubuntu: apt install libpq5)"
+        )
+        raise ConfigError(f"a store in PostgreSQL needs {missing}", code="missing-extra") from None
+    return PostgresStore(location.url, store_id, timeout_s=ANSWER_S)
 
 
 def _token_of(path: Path) -> Callable[[], str]:

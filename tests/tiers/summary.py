@@ -22,6 +22,7 @@ INPUTS = {
     "LDK": r"needs LDK",
     "lnurl": r"needs the lnurl",
     "Lightning apps": r"needs the Lightning apps",
+    "PostgreSQL": r"needs PostgreSQL",
     "Caddy": r"needs Caddy",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",

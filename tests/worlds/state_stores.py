@@ -1,4 +1,4 @@
-"""Both kinds of state store for tests: a directory, and a client of an in-process VSS server.
+"""State stores for tests: a directory, a client of an in-process VSS server, and one of a real PostgreSQL.
 
 With `ASSENT_VSS=http://127.0.0.1:8080/vss` the client uses the real server at that URL instead.
 """
@@ -8,9 +8,10 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
+from worlds.postgres import new_role, shared_postgres
 from worlds.vss_double import vss_double
 
 from cluster.io.state_store import DirectoryStore, StateStore
@@ -20,6 +21,7 @@ from cluster.io.state_store.vss import VssStore, signature_login
 from curve import SecretScalar
 
 KINDS = ("directory", "vss")
+ALL_KINDS = (*KINDS, "postgres")
 SECRET = SecretScalar.from_bytes(bytes(31) + b"\x05")
 NOW_S = 1_800_000_000
 
@@ -31,12 +33,22 @@ def vss_client(
     return VssStore(line, store_id, signature_login(SECRET, lambda: NOW_S))
 
 
+def postgres_client(url: str, store_id: str = "store", timeout_s: float = 60.0):
+    from cluster.io.state_store.postgres import PostgresStore  # needs libpq, which the quick tier does not
+
+    return PostgresStore(url, store_id, timeout_s=timeout_s)
+
+
 @contextmanager
 def made_store(kind: str, folder: Path) -> Iterator[StateStore]:
     if kind == "directory":
         store: StateStore = DirectoryStore(folder, "store")
         yield store
         store.close()
+        return
+    if kind == "postgres":
+        with closing(postgres_client(shared_postgres().login(new_role()))) as store:
+            yield store
         return
     real = os.environ.get("ASSENT_VSS")
     if real:

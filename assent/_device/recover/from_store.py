@@ -26,7 +26,14 @@ from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 from cluster.io.state_store import NoSuchKey, StateStore
 from cluster.io.state_store.batches import Batch
-from cluster.io.state_store.config import STORE_ID, DirectoryLocation, StoreLocation, VssLocation, address_of
+from cluster.io.state_store.config import (
+    STORE_ID,
+    DirectoryLocation,
+    PostgresLocation,
+    StoreLocation,
+    VssLocation,
+    address_of,
+)
 from cluster.io.state_store.findings import Code, Finding, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.mark_file import MarkFile
@@ -154,6 +161,9 @@ def store_location(where: str, store_id: str, token_file: Path | None, ca_file: 
             "--store-id must be 1 to 120 characters from A-Z, a-z, 0-9, `.`, `_` and `-`",
             code="invalid-store-id",
         )
+    # libpq's other notation, `host=... password=...`, must not be taken for a directory and then be shown.
+    if where.startswith(("postgres:", "postgresql:")) or "password=" in where.replace(" ", ""):
+        return _postgres_location(where, store_id, has_files=bool(token_file or ca_file))
     if "://" not in where:
         if token_file is not None or ca_file is not None:
             raise UsageError(
@@ -164,8 +174,20 @@ def store_location(where: str, store_id: str, token_file: Path | None, ca_file: 
     try:
         url = address_of(where).url
     except ValueError as error:
-        raise UsageError(f"--from-store {where}: {error}", code="invalid-url") from None
+        raise UsageError(f"the store's URL: {error}", code="invalid-url") from None
     return VssLocation(url, _absolute(token_file), _absolute(ca_file), store_id)
+
+
+def _postgres_location(url: str, store_id: str, *, has_files: bool) -> PostgresLocation:
+    if has_files:
+        raise UsageError(
+            "a token file and a CA file are for a VSS server; add ?passfile=FILE&sslrootcert=FILE to this URL",
+            code="conflicting-options",
+        )
+    try:
+        return PostgresLocation(url, store_id)
+    except ValueError as error:
+        raise UsageError(f"the store's URL {error}", code="invalid-url") from None
 
 
 def recover_from_store(

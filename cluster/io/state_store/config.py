@@ -6,14 +6,19 @@ import ipaddress
 import re
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
 from urllib.parse import urlsplit
 
 from policy.profile.tree import Fields, Node, ProfileError, need_text
+
+if TYPE_CHECKING:
+    from cluster.io.state_store.postgres_url import PostgresUrl
 
 __all__ = [
     "STORE_ID",
     "Address",
     "DirectoryLocation",
+    "PostgresLocation",
     "StoreLocation",
     "VssLocation",
     "address_of",
@@ -29,13 +34,14 @@ __all__ = [
 STORE_ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
 """The pattern of a store id, which separates one node's objects from others' in a shared state store."""
 
-_KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file")}
+_KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file"), "postgres": ("url",)}
 
 
 @dataclass(frozen=True, slots=True)
 class DirectoryLocation:
     """The location of a backup of the node's records in a directory. `store_id` defaults to one from the seed."""
 
+    kind: ClassVar[str] = "directory"
     path: Path
     store_id: str = ""
 
@@ -47,13 +53,32 @@ class VssLocation:
     Without `token_file`, the node logs in with a signature. Without `ca_file`, the system's CAs are trusted.
     """
 
+    kind: ClassVar[str] = "vss"
     url: str
     token_file: Path | None = None
     ca_file: Path | None = None
     store_id: str = ""
 
 
-StoreLocation = DirectoryLocation | VssLocation
+@dataclass(frozen=True, slots=True)
+class PostgresLocation:
+    """The location of a store in PostgreSQL. `url` is libpq's; ValueError if it is invalid or has a password."""
+
+    kind: ClassVar[str] = "postgres"
+    url: str
+    store_id: str = ""
+
+    def __post_init__(self) -> None:
+        self.parsed()
+
+    def parsed(self) -> PostgresUrl:
+        """Return the parts of the URL."""
+        from cluster.io.state_store.postgres_url import parse_url
+
+        return parse_url(self.url)
+
+
+StoreLocation = DirectoryLocation | VssLocation | PostgresLocation
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,21 +128,23 @@ def is_loopback(host: str) -> bool:
 
 def read_store_location(node: Node) -> StoreLocation:
     """Parse the `state_store:` section. Raise ProfileError with the line number if it is invalid."""
-    keys = ("kind", "store_id", *(key for kind_keys in _KINDS.values() for key in kind_keys))
+    keys = ("kind", "store_id", *dict.fromkeys(key for kind_keys in _KINDS.values() for key in kind_keys))
     fields = Fields(node, keys)
-    kind = text_at(fields, "kind", "must be one of directory, vss") or "directory"
+    kind = text_at(fields, "kind", "must be one of directory, vss, postgres") or "directory"
     if kind not in _KINDS:
-        raise wrong_at(fields, "kind", "must be one of directory, vss")
-    for other_kind, kind_keys in _KINDS.items():
-        for key in kind_keys:
-            if other_kind != kind and fields.get(key) is not None:
-                raise wrong_at(fields, key, f"is for `kind: {other_kind}`, but this store has `kind: {kind}`")
+        raise wrong_at(fields, "kind", "must be one of directory, vss, postgres")
+    for key in keys:
+        kinds = " or ".join(f"`kind: {other}`" for other in _KINDS if key in _KINDS[other])
+        if kinds and key not in _KINDS[kind] and fields.get(key) is not None:
+            raise wrong_at(fields, key, f"is for {kinds}, but this store has `kind: {kind}`")
     store_id = text_at(fields, "store_id", "write a name of letters, digits, `.`, `_` and `-`")
     if store_id and not STORE_ID.fullmatch(store_id):
         raise wrong_at(fields, "store_id", "must be 1 to 120 letters, digits, `.`, `_` and `-`")
     if kind == "directory":
         fields.need("path", "write the directory, such as /mnt/other-disk/assent")
         return DirectoryLocation(_absolute(fields, "path"), store_id)
+    if kind == "postgres":
+        return _postgres(fields, store_id)
     return VssLocation(_url(fields), file_at(fields, "token_file"), file_at(fields, "ca_file"), store_id)
 
 
@@ -125,6 +152,8 @@ def write_store_location(place: StoreLocation) -> list[str]:
     """Return the lines of the `state_store:` section for a store location."""
     if isinstance(place, DirectoryLocation):
         values = {"kind": "directory", "path": str(place.path), "store_id": place.store_id}
+    elif isinstance(place, PostgresLocation):
+        values = {"kind": "postgres", "url": place.url, "store_id": place.store_id}
     else:
         values = {
             "kind": "vss",
@@ -140,6 +169,15 @@ def _url(fields: Fields) -> str:
     url = need_text(fields.need("url", "write https://store.example/vss"), "write https://store.example/vss")
     try:
         return address_of(url).url
+    except ValueError as error:
+        raise wrong_at(fields, "url", str(error)) from None
+
+
+def _postgres(fields: Fields, store_id: str) -> PostgresLocation:
+    hint = "write postgresql://USER@HOST/DATABASE"
+    url = need_text(fields.need("url", hint), hint)
+    try:
+        return PostgresLocation(url, store_id)
     except ValueError as error:
         raise wrong_at(fields, "url", str(error)) from None
 

@@ -1,4 +1,4 @@
-"""The state store contract, tested against both a directory and a VSS server."""
+"""The state store contract, tested against a directory, a VSS server and PostgreSQL."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from worlds.state_stores import KINDS, made_store
+from worlds.state_stores import ALL_KINDS, made_store
 
 from cluster.errors import ClusterError
 from cluster.io.state_store import (
@@ -27,7 +27,7 @@ from cluster.io.state_store import (
 )
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=ALL_KINDS)
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[StateStore]:
     with made_store(request.param, tmp_path) as found:
         yield found

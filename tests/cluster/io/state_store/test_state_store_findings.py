@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from worlds.mirrored import CLUSTER, KEYS, SEALER, WALLET, WRITER, Disk, copied, put_back, records, write
-from worlds.state_stores import KINDS, made_store
+from worlds.state_stores import ALL_KINDS, made_store
 
 from cluster.io.state_store import DirectoryStore, KeyValue, StateStore, VersionConflict
 from cluster.io.state_store.batches import BATCH_BYTES, Batch, Position
@@ -43,7 +43,7 @@ def code(store: StateStore, disk: Disk, mark: Mark) -> Code:
     return finding.code
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=ALL_KINDS)
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[StateStore]:
     with made_store(request.param, tmp_path) as one:
         yield one
