@@ -166,7 +166,7 @@ check: $(READY)
 	@$(PY) -m ruff format --quiet --check . && echo "ruff format: clean"
 	@$(PY) -m mypy
 	@.venv/bin/lint-imports --no-cache
-	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss,http,camera]' && \
+	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss,postgres,http,camera]' && \
 		echo "lock: in step with pyproject.toml" || { echo "the lock is out of step: run make lock" >&2; exit 1; }
 
 # Its inputs are fetched and compiled once, then cached.
@@ -202,7 +202,7 @@ COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --
 # uv keeps the versions and hashes that its output file has, so a user's lock starts as a copy of the developers'.
 # hatchling is there to build Assent itself without a download that no hash covers.
 user_lock = cp requirements-dev.lock .venv/new.lock && echo hatchling | \
-	$(COMPILE) pyproject.toml - --extra demo --extra http --extra vss $(2) -o .venv/new.lock && mv .venv/new.lock $(1)
+	$(COMPILE) pyproject.toml - --extra demo --extra http --extra vss --extra postgres $(2) -o .venv/new.lock && mv .venv/new.lock $(1)
 
 lock: $(READY)
 	@$(COMPILE) pyproject.toml --all-extras -o requirements-dev.lock

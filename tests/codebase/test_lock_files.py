@@ -14,8 +14,8 @@ from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).resolve().parents[2]
 EXTRAS = {
-    "requirements.lock": ("demo", "http", "vss"),
-    "requirements-camera.lock": ("demo", "http", "vss", "camera"),
+    "requirements.lock": ("demo", "http", "vss", "postgres"),
+    "requirements-camera.lock": ("demo", "http", "vss", "postgres", "camera"),
 }
 
 

@@ -72,6 +72,8 @@ NEVER_QUICK = (
     "test_configs.py::test_the_worst_day_with_a_device_stolen",
     "test_front_pages.py::test_every_troubleshooting_code_exists",
     "test_simulator.py::test_liars_are_seen_by_name",
+    "test_state_store*::*[*postgres",
+    "test_postgres_store.py::",
     "test_stored_error_codes.py::",
 )
 """These look cheap in a run of all tests, where others have filled their caches. Alone, each takes many seconds."""
