@@ -74,7 +74,7 @@ class Config:
 
     Attributes:
         bind: the address a coordinator or a member listens at, if it differs from its public endpoint.
-        state_store: where a node keeps an encrypted copy of its record log, or None.
+        state_store: where a node or a client keeps an encrypted copy of its record log, or None.
         anchor: the path of a node's anchor file (rollback detection), or "".
         chain: the chain backends. If empty, a node uses none, and other roles use peers from the DNS seeds.
         coordinators: new endpoints of coordinators that have moved, by name. The roster's keys still apply.
@@ -174,7 +174,7 @@ def write_config(config: Config) -> bytes:
         ]
     if config.state_store is not None:
         lines += [
-            "# The state store that keeps an encrypted copy of this node's records.",
+            f"# The state store that keeps an encrypted copy of this {config.role}'s records.",
             *write_store_location(config.state_store),
         ]
     if config.door is not None:
@@ -268,6 +268,8 @@ def _config(tree: Node) -> Config:
 
 def _check_places(fields: Fields, role: str) -> None:
     for key, owner in _OWNERS.items():
+        if (key, role) == ("state_store", "client"):
+            continue
         if role != owner and (tree := fields.get(key)) is not None:
             file = f"DATADIR/{'' if owner == 'node' else 'coordinator/'}NETWORK/config.yaml"
             text = (

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.state_store.config import StoreLocation, write_store_location
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.backend_config import BackendConfig, write_chain
@@ -16,7 +17,14 @@ from cluster.process.gateway_config import GatewayConfig, write_gateway
 from policy.profile.tree import Mapping
 from policy.profile.units import DURATION
 
-__all__ = ["store_allow_mainnet", "store_chain", "store_gateway", "store_keep_history", "store_member_listen"]
+__all__ = [
+    "store_allow_mainnet",
+    "store_chain",
+    "store_gateway",
+    "store_keep_history",
+    "store_member_listen",
+    "store_state_store",
+]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
@@ -48,6 +56,12 @@ def store_keep_history(datadir: DataDir, keep_ms: int) -> str:
         {"keep_channel_history": [line]},
     )
     return line
+
+
+def store_state_store(datadir: DataDir, location: StoreLocation | None) -> None:
+    """Set `state_store` in config.yaml, or remove it."""
+    lines = [] if location is None else write_store_location(location)
+    _store(datadir, replace(read_config(datadir), state_store=location), {"state_store": lines})
 
 
 def store_allow_mainnet(datadir: DataDir) -> None:

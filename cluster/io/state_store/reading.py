@@ -26,7 +26,7 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.log import GENESIS, Head
 
-__all__ = ["Found", "batches_with", "list_objects", "look", "own_names", "read_chain"]
+__all__ = ["Found", "batches_between", "batches_with", "list_objects", "look", "own_names", "read_chain"]
 
 TRIES = 5
 """How many times to read the head and last batch when a concurrent write makes them inconsistent."""
@@ -80,8 +80,14 @@ def read_chain(
 
 
 def _batches(store: StateStore, sealer: Sealer, stored: Found, first: Batch) -> Iterator[Batch]:
-    end, last = first.begin, stored.position.last
-    for index in range(first.index, stored.head.batches):
+    if stored.head.batches:
+        yield from batches_between(store, sealer, first, stored.position.last)
+
+
+def batches_between(store: StateStore, sealer: Sealer, first: Batch, last: Batch) -> Iterator[Batch]:
+    """Yield the batches from the present version of `first` to `last`. Raise StoreFault unless they form a chain."""
+    end = first.begin
+    for index in range(first.index, last.index + 1):
         batch = last if index == last.index else _batch(store, sealer, index)[0]
         if batch.begin != end:
             raise StoreFault(Code.MIXED, f"the store's batch {index} does not follow the previous batch")

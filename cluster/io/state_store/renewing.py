@@ -13,7 +13,7 @@ from cluster.io.state_store.sealing import HEAD_ROLE
 from cluster.io.state_store.writing import Writer
 from cluster.protocol.records.log import Record
 
-__all__ = ["renew"]
+__all__ = ["WRITE_BYTES", "empty", "renew"]
 
 WRITE_BYTES = 512 * 1024
 
@@ -31,6 +31,17 @@ def renew(
     `told` receives the number of records uploaded so far. The backup is first emptied under a higher version,
     so an interrupted run leaves it valid, only incomplete.
     """
+    position = empty(store, writer, inventory, at_ms)
+    for records in _chunks(chain):
+        attempt = writer.attempt(position, records, at_ms)
+        store.put_objects(attempt.items)
+        position = attempt.position
+        told(position.end.height)
+    return Mark(position.head_version, position.end)
+
+
+def empty(store: StateStore, writer: Writer, inventory: Inventory, at_ms: int) -> Position:
+    """Declare the remote backup empty under a higher version, and delete its batches."""
     name = writer.sealer.name(HEAD_ROLE)
     reset = writer.reset(Position(inventory.version(name)), at_ms)
     batches = [item for item in inventory.own if item.key != name]
@@ -38,13 +49,7 @@ def renew(
     store.put_objects(reset.items, batches[:max_deletes])
     for offset in range(max_deletes, len(batches), max_deletes):
         store.put_objects([], batches[offset : offset + max_deletes])
-    position = reset.position
-    for records in _chunks(chain):
-        attempt = writer.attempt(position, records, at_ms)
-        store.put_objects(attempt.items)
-        position = attempt.position
-        told(position.end.height)
-    return Mark(position.head_version, position.end)
+    return reset.position
 
 
 def _chunks(chain: RecordLog) -> Iterator[list[Record]]:

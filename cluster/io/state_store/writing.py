@@ -59,6 +59,10 @@ class Writer:
         items = [self._seal(batch_role(batch.index), replaces, encode(batch)) for batch, replaces in batches]
         return Attempt((*items, self._head(after, position.head_version, at_ms)), after)
 
+    def touch(self, position: Position, at_ms: int) -> Attempt:
+        """Prepare an upload that adds no record. Its answer confirms that the backup still ends at `position`."""
+        return self._attempt(position, (), replace(position, head_version=position.head_version + 1), at_ms)
+
     def reset(self, position: Position, at_ms: int) -> Attempt:
         """Prepare the upload that declares the remote backup empty, as the first step of rewriting the backup."""
         after = Position(position.head_version + 1)

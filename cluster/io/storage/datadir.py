@@ -202,12 +202,13 @@ class DataDir:
         """Return a number that changes whenever another process waits for the lock."""
         return self.lock_file.stat().st_mtime_ns
 
-    def lock(self, patience_s: float = 0) -> DataDirLock:
-        """Lock the directory. Raise StateError if another process keeps the lock for `patience_s` seconds."""
+    def lock(self, patience_s: float = 0, *, file: Path | None = None) -> DataDirLock:
+        """Lock the directory, or only `file`. Raise StateError if another process keeps it for `patience_s` seconds."""
+        file = file or self.lock_file
         try:
-            descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+            descriptor = os.open(file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
-            raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
+            raise StateError(f"{file}: {(error.strerror or '').lower()}") from None
         if _try_lock(descriptor) or _await_lock(descriptor, patience_s):
             return DataDirLock(descriptor)
         os.close(descriptor)

@@ -262,8 +262,9 @@ _NAMES = {body: kind for kind, body in KINDS.items()}
 def all_kinds() -> dict[str, type[Body]]:
     """Return `KINDS` together with the kinds of a client's payments, which a signing node never loads."""
     from cluster.protocol.records.payments import RECORD_KINDS
+    from cluster.protocol.records.writers import WRITER_KINDS
 
-    return KINDS | RECORD_KINDS
+    return KINDS | RECORD_KINDS | WRITER_KINDS
 
 
 def note(body: Body, wallet_id: bytes = NO_WALLET) -> Record:

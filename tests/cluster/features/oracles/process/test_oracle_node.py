@@ -154,7 +154,7 @@ def test_each_member_has_its_own_share_and_strangers_have_none(oracle) -> None:
         ("coordinator", "oracles: {home: ab}", "node's policy"),
         ("coordinator", "oracle: true", "DATADIR/NETWORK/config.yaml"),
         ("client", "oracle_from: 1", "DATADIR/NETWORK/config.yaml"),
-        ("client", "state_store: a", "DATADIR/NETWORK/config.yaml"),
+        ("person", "state_store: a", "DATADIR/NETWORK/config.yaml"),
     ],
 )
 def test_a_misplaced_setting_is_told_where_it_belongs(role: str, lines: str, place: str) -> None:

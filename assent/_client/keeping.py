@@ -1,0 +1,87 @@
+"""Makes a client's acts wait until its state store holds the records behind them. Without a store, nothing waits."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from assent.events import Progress, ignore
+from cluster.errors import Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
+from cluster.process.party import Party
+from cluster.protocol.keys.seed import Keys
+
+if TYPE_CHECKING:
+    from assent._client.stored_log.uploader import Uploader
+
+__all__ = ["NotKept", "begin", "is_kept", "keep", "keep_all", "role_file", "unlock_store", "uses_store"]
+
+
+class NotKept(Waiting):
+    """The store has not confirmed the log, so the act must not happen yet. Its records may still take effect."""
+
+
+def role_file(datadir: DataDir) -> Path:
+    """Return the file that says whether this data directory is the writer or a standby."""
+    return datadir.path / "state-store.role"
+
+
+def uses_store(datadir: DataDir) -> bool:
+    """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
+    if role_file(datadir).exists():
+        return True
+    try:
+        if b"state_store" not in datadir.config_file.read_bytes().replace(b"\0", b""):  # it may be UTF-16
+            return False
+    except FileNotFoundError:
+        return False
+    config = read_config(datadir)
+    return config.role == "client" and config.state_store is not None
+
+
+def unlock_store(datadir: DataDir, keys: Keys) -> None:
+    """Let this process write to the client's store. This contacts nothing."""
+    if uses_store(datadir):
+        _uploader(datadir).unlock(keys)
+
+
+def begin(datadir: DataDir, progress: Progress = ignore) -> None:
+    """Compare the log with the store, and take the store's log if it wins. Call this before the log is opened.
+
+    Raises:
+        StateError: this data directory is a standby.
+        NotKept: the store does not answer, or lacks what it confirmed.
+    """
+    if uses_store(datadir):
+        from assent._client.stored_log.taking import begin_as_writer
+
+        begin_as_writer(_uploader(datadir), progress)
+
+
+def keep(party: Party, *, fresh: bool = False) -> None:
+    """Release the client's lock, and wait until the store holds all that `party` has seen. Raise NotKept otherwise.
+
+    With `fresh`, the store must answer after this call began, which proves that nobody has taken over.
+    """
+    if uses_store(party.datadir):
+        party.leave()
+        assert party.left is not None
+        _uploader(party.datadir).keep(party.left.height, fresh=fresh)
+
+
+def keep_all(datadir: DataDir, *, fresh: bool = False) -> None:
+    """Wait like `keep` for every record that is committed now. The caller must not hold the client's lock."""
+    if uses_store(datadir):
+        _uploader(datadir).keep(None, fresh=fresh)
+
+
+def is_kept(datadir: DataDir, height: int) -> bool:
+    """Return True if the store holds the first `height` records. Otherwise start their upload, without waiting."""
+    return not uses_store(datadir) or _uploader(datadir).is_kept(height)
+
+
+def _uploader(datadir: DataDir) -> Uploader:
+    from assent._client.stored_log.uploader import uploader_of
+
+    return uploader_of(datadir)

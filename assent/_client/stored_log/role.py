@@ -1,0 +1,80 @@
+"""The local file that says whether a client's data directory is the writer or a standby."""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from contextlib import suppress
+from enum import StrEnum
+from pathlib import Path
+
+from msgspec import DecodeError, Struct, json
+
+from assent._client.keeping import role_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.records.writers import WriterRecord
+from curve import tagged_hash
+
+__all__ = ["LocalRole", "Role", "new_writer", "place_of", "read_role", "standby_text", "write_role"]
+
+
+class Role(StrEnum):
+    """What a data directory may do. Only the writer acts."""
+
+    WRITER = "writer"
+    BEHIND = "behind"
+    """The store has records that this log lacks, and its log has yet to be taken."""
+    STANDBY = "standby"
+
+
+class LocalRole(Struct, frozen=True):
+    """The contents of the role file.
+
+    Args:
+        cluster_id: the cluster that the store must belong to, or empty if that is not known yet.
+        term: the id of the record that made this directory the writer, or empty once it may not go on as that.
+        writer: the host name of the last known writer.
+        generation: changes whenever the local log is replaced, so that running processes stop using the old one.
+    """
+
+    role: Role = Role.STANDBY
+    cluster_id: bytes = b""
+    term: bytes = b""
+    writer: str = ""
+    generation: bytes = b""
+
+
+def read_role(datadir: DataDir) -> LocalRole:
+    """Return the directory's role. Without a valid file it is a standby, which can take over."""
+    if (file := role_file(datadir)).exists():
+        with suppress(DecodeError, UnicodeError):
+            return json.decode(read_private(file), type=LocalRole)
+    return LocalRole()
+
+
+def write_role(datadir: DataDir, role: LocalRole) -> None:
+    """Store the directory's role durably. The caller holds the lock of uploads."""
+    write_private(role_file(datadir), json.encode(role))
+
+
+def place_of(datadir: DataDir) -> bytes:
+    """Return a hash of the machine and the path, which tells a restored directory from a copy somewhere else."""
+    machine = b""
+    with suppress(OSError):
+        machine = Path("/etc/machine-id").read_bytes()
+    parts = machine, os.fsencode(socket.gethostname()), os.fsencode(datadir.path.resolve())
+    return tagged_hash("assent/store/place", b"\0".join(parts))
+
+
+def new_writer(datadir: DataDir) -> WriterRecord:
+    """Return the record that makes this directory the writer."""
+    host = socket.gethostname()[:64]
+    return WriterRecord(time.time_ns() // 1_000_000, os.urandom(16), place_of(datadir), host)
+
+
+def standby_text(role: LocalRole) -> str:
+    """Return the error text for a directory that is not the writer."""
+    writer = f"the writer, last seen on {role.writer}" if role.writer else "the writer"
+    return f"this copy of the client is a standby; use {writer}, or run `assent client take-over` here"

@@ -1,0 +1,138 @@
+"""Takes the store's log: because the local one is behind, or to make this directory the writer."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import closing
+
+from msgspec.structs import replace
+
+from assent._client.keeping import NotKept
+from assent._client.stored_log.downloading import Download
+from assent._client.stored_log.faults import explained, not_kept
+from assent._client.stored_log.remote import Remote, upload_lock
+from assent._client.stored_log.role import (
+    LocalRole,
+    Role,
+    new_writer,
+    place_of,
+    read_role,
+    standby_text,
+    write_role,
+)
+from assent._client.stored_log.uploader import Uploader, forget_uploader, uploader_of
+from assent.events import Progress
+from cluster.errors import ClusterError, StateError
+from cluster.io.state_store.findings import Code, StoreFault
+from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.records.writers import WriterRecord
+
+__all__ = ["begin_as_writer", "take_log", "take_over"]
+
+_CONFLICTS, _FAILURES = 200, 2
+"""How often a takeover tries its write again: after the old writer's, and without an answer."""
+
+
+def begin_as_writer(uploader: Uploader, progress: Progress) -> None:
+    """Do the work of `keeping.begin`."""
+    datadir = uploader.datadir
+    try:
+        return uploader.keep(None, fresh=True)
+    except NotKept as error:
+        if error.code not in ("not-writer", "log-replaced"):
+            raise
+    if read_role(datadir).role is Role.BEHIND:
+        try:
+            with closing(Remote.open(datadir, uploader.keys)) as remote:
+                take_log(remote, progress)
+        except ClusterError as error:
+            raise not_kept(error) from None
+    if (role := read_role(datadir)).role is not Role.WRITER:
+        refusal = StateError(standby_text(role), code="not-writer")
+        refusal.facts = {"outcome": None}  # the writer may have paid
+        raise refusal
+    forget_uploader(datadir)
+    uploader_of(datadir).unlock(uploader.keys)
+    return uploader_of(datadir).keep(None)
+
+
+def take_log(remote: Remote, progress: Progress) -> None:
+    """Replace the local log with the store's, unless this directory is the writer.
+
+    It becomes a standby, except for a writer that was restored in its own place and from which nobody has taken over.
+    """
+    datadir = remote.datadir
+    with upload_lock(datadir), explained(remote.store.where):
+        if (role := read_role(datadir)).role is Role.WRITER:
+            return
+        with closing(Download(remote, progress)) as download:
+            download.catch_up()
+            writer = _last_writer(download)
+            _install(
+                remote, download, is_writer=(writer.term, writer.place) == (role.term, place_of(datadir))
+            )
+
+
+def take_over(remote: Remote, progress: Progress, further: Sequence[Record] = ()) -> WriterRecord:
+    """Make this directory the writer of the store's log, and return the record of the writer before it.
+
+    `further` is appended in the same write. Raise StateError if another takeover comes first.
+    """
+    with (
+        upload_lock(remote.datadir),
+        explained(remote.store.where),
+        closing(Download(remote, progress)) as download,
+    ):
+        download.catch_up()
+        before = _last_writer(download)
+        _append_takeover(download, before, new_writer(remote.datadir), further)
+        _install(remote, download, is_writer=True)
+    forget_uploader(remote.datadir)
+    return before
+
+
+def _append_takeover(
+    download: Download, before: WriterRecord, own: WriterRecord, further: Sequence[Record]
+) -> None:
+    failures = 0
+    for _ in range(_CONFLICTS):
+        if (writer := _last_writer(download)) not in (before, own):
+            raise StateError(
+                f"{writer.host} took over at the same time, so this is still a standby; use that machine",
+                code="takeover-lost",
+            )
+        try:
+            # If a write arrived but its answer was lost, another write must confirm it.
+            return download.append([] if writer == own else [note(own), *further])
+        except VersionConflict:
+            pass
+        except StoreUnavailable:
+            failures += 1
+            if failures > _FAILURES:
+                raise
+        download.catch_up()
+    raise StateError(
+        f"the writer on {before.host} writes without a pause; stop it, and try again", code="takeover-lost"
+    )
+
+
+def _last_writer(download: Download) -> WriterRecord:
+    if not download.writers:
+        raise StoreFault(Code.DAMAGED, "its log names no writer")
+    return download.writers[-1]
+
+
+def _install(remote: Remote, download: Download, *, is_writer: bool) -> None:
+    """Replace the log and store the new role. After a crash in between, `take_log` does both again."""
+    datadir, writer = remote.datadir, _last_writer(download)
+    term = writer.term if is_writer else b""
+    role = LocalRole(Role.BEHIND, remote.writer.cluster_id, term, writer.host, os.urandom(8))
+    write_role(datadir, role)
+    download.install()
+    # A process that began in between may have read the old log.
+    write_role(
+        datadir, replace(role, role=Role.WRITER if is_writer else Role.STANDBY, generation=os.urandom(8))
+    )

@@ -1,0 +1,99 @@
+"""Brings the store up to the writer's log, and notices when another copy of the client has written to it."""
+
+from __future__ import annotations
+
+import time
+
+from msgspec.structs import replace
+
+from assent._client.keeping import NotKept
+from assent._client.stamps import log_stamp
+from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
+from assent._client.stored_log.role import Role, read_role, standby_text, write_role
+from cluster.io.state_store.batches import Position
+from cluster.io.state_store.findings import Code, StoreFault
+from cluster.io.state_store.mark import Mark
+from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.witness import Witness
+from cluster.protocol.records.log import Record
+
+__all__ = ["Uploads"]
+
+_TRIES = 5
+
+_POSITION_LIFE_S = 2.0
+"""How long a write may follow the last one without a read. A restored store can reach the same versions again."""
+
+
+class Uploads:
+    """One process's writes of one generation of the local log."""
+
+    def __init__(self, datadir: DataDir) -> None:
+        self._datadir = datadir
+        self._generation = read_role(datadir).generation
+        self._position: Position | None = None
+        self._written_at: float | None = None
+
+    def check_writer(self) -> None:
+        """Raise NotKept unless this directory is the writer, and still has the log that this process began with."""
+        role = read_role(self._datadir)
+        if role.role is Role.STANDBY or not role.term:
+            raise NotKept(standby_text(role), code="not-writer")
+        if role.role is Role.BEHIND or role.generation != self._generation:
+            raise NotKept(
+                "the state store has a newer log than the one that this began with; try again",
+                code="log-replaced",
+            )
+
+    def upload(self, remote: Remote) -> int:
+        """Write at least once, and return how many records the store has confirmed. They include all present ones."""
+        with upload_lock(self._datadir):
+            self.check_writer()
+            for _ in range(_TRIES):
+                try:
+                    return self._upload(remote)
+                except VersionConflict:
+                    continue  # a rival has written, or a write of ours has arrived late; the next read tells which
+        raise StoreUnavailable(f"{remote.store.where}: it rejects every write; run `assent store check`")
+
+    def _upload(self, remote: Remote) -> int:
+        position = self._start(remote)
+        records, height = self._records_after(position)
+        while True:
+            # Records that a read has shown are not confirmed: the store's replica may lack them.
+            position = remote.append(position, records)
+            remote.mark(position)
+            if position.end.height >= height:
+                break
+            records, _ = self._records_after(position)
+        self._position = position
+        self._written_at = time.time()  # the monotonic clock stops while a machine sleeps
+        return position.end.height
+
+    def _start(self, remote: Remote) -> Position:
+        last, self._position = self._position, None
+        mark = remote.marks.read()
+        is_recent = abs(time.time() - (self._written_at or 0)) < _POSITION_LIFE_S
+        if last is not None and is_recent and mark == Mark(last.head_version, last.end):
+            return last
+        position, has_mark = remote.look(mark.head)
+        if not has_mark:
+            raise StoreFault(
+                Code.STALE, f"it lacks some of the {mark.head.height:,} records that it confirmed"
+            )
+        return position
+
+    def _records_after(self, position: Position) -> tuple[list[Record], int]:
+        """Return the next records to write, and the log's height. Give up the role if the store has other records."""
+        if self._written_at is not None and Witness.head_in(log_stamp(self._datadir)) == position.end:
+            return [], position.end.height
+        with local_log(self._datadir) as log:
+            if has_head(log, position.end):
+                return next_records(log, position.end.height), log.height
+        role = read_role(self._datadir)
+        # A directory that falls behind while it runs was not restored, so another copy is at work.
+        term = role.term if self._written_at is None else b""
+        write_role(self._datadir, replace(role, role=Role.BEHIND, term=term, writer=""))
+        self.check_writer()
+        raise AssertionError("only the writer passes that check")

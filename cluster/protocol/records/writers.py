@@ -1,0 +1,19 @@
+"""A client's records of which data directory runs it, when it has a state store."""
+
+from __future__ import annotations
+
+from cluster.protocol.messages.types import Bytes16, Bytes32, Note
+from cluster.protocol.records.log import Body
+
+__all__ = ["WRITER_KINDS", "WriterRecord"]
+
+
+class WriterRecord(Body, frozen=True):
+    """From here on, the data directory at `place` runs this client. `term` is random, and `host` is for display."""
+
+    term: Bytes16
+    place: Bytes32
+    host: Note
+
+
+WRITER_KINDS: dict[str, type[Body]] = {"writer": WriterRecord}

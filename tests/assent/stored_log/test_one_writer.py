@@ -1,0 +1,199 @@
+"""Only one copy of a client gets its records confirmed, and no confirmed record is lost."""
+
+import shutil
+import threading
+from contextlib import contextmanager
+
+import pytest
+from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
+
+from assent._client.keeping import NotKept, begin, is_kept, keep_all, role_file
+from assent._client.stored_log import uploader
+from assent._client.stored_log.remote import local_log
+from assent._device.datadir import make_datadir, make_part
+from cluster.errors import ClusterError
+from cluster.io.state_store import StoreUnavailable
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.process.config import Config
+from cluster.process.config_edit import store_state_store
+from cluster.protocol.keys.sealed import MINIMUM_COST
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.table import note, read
+
+SEED = Seed(bytes(range(32)))
+KEYS, CLUSTER = SEED.keys("regtest"), b"c" * 32
+
+
+@pytest.fixture
+def faults(monkeypatch):
+    return Faults().install(monkeypatch)
+
+
+@pytest.fixture
+def home(tmp_path, faults):
+    datadir, config = DataDir(tmp_path / "home", "regtest"), Config("client", "desk", "regtest")
+    make_datadir(datadir, config, SEED, make_part(config, SEED, "", (), ""), b"x", MINIMUM_COST)
+    turn_on(datadir, KEYS, CLUSTER, tmp_path / "store")
+    return datadir
+
+
+@pytest.fixture
+def office(home, tmp_path):
+    return standby_of(home, KEYS, tmp_path / "office")
+
+
+def record(datadir, *texts):
+    with local_log(datadir) as log:
+        return log.append([note(LabelRecord(1, "tx", "ref", text, None)) for text in texts]).height
+
+
+def act(datadir, *texts):
+    record(datadir, *texts)
+    keep_all(datadir)
+
+
+def labels(database):
+    with Store.open(database) as log:
+        return [read(stored).label for stored in log.read() if stored.kind == "label"]
+
+
+@contextmanager
+def fails(code):
+    with pytest.raises(ClusterError) as raised:
+        yield
+    assert raised.value.code == code
+
+
+def test_a_standby_gets_all_that_was_kept(home, office):
+    texts = [f"{number} {'x' * 20_000}" for number in range(60)]
+    act(home, *texts)
+    take_over(office, KEYS)
+    act(office, "more")
+    assert labels(office.database) == [*texts, "more"]
+
+
+def test_a_standby_keeps_nothing(office):
+    with fails("not-writer"):
+        act(office, "mine")
+    assert not is_kept(office, 0)
+
+
+def test_a_deposed_writer_sets_its_own_records_aside(home, office):
+    act(home, "kept")
+    take_over(office, KEYS)
+    with fails("not-writer"):
+        act(home, "late")
+    with fails("not-writer"):
+        begin(home)
+    (aside,) = home.path.glob("set-aside-*/records.sqlite3")
+    assert (labels(home.database), labels(aside)) == (["kept"], ["kept", "late"])
+
+
+@pytest.mark.parametrize("has_restarted", [False, True])
+def test_a_fresh_answer_shows_a_takeover(home, office, has_restarted):
+    act(home, "kept")
+    take_over(office, KEYS)
+    if has_restarted:
+        restart(home, KEYS)
+    with pytest.raises(NotKept):
+        keep_all(home, fresh=not has_restarted)
+
+
+def test_a_write_whose_answer_was_lost_counts_once_and_needs_another_answer(home, office, faults):
+    faults.lost_answers = 2
+    with fails("store-pending"):
+        act(home, "once")
+    with fails("store-pending"):
+        keep_all(home)
+    keep_all(home)
+    take_over(office, KEYS)
+    assert labels(office.database) == ["once"]
+
+
+def test_a_takeover_whose_answer_was_lost_is_recorded_once(office, faults):
+    faults.lost_answers = 1
+    take_over(office, KEYS)
+    act(office, "mine")
+    with local_log(office) as log:
+        assert [stored.kind for stored in log.read()] == ["writer", "writer", "label"]
+
+
+def test_a_takeover_includes_what_the_writer_kept_meanwhile(home, office, faults):
+    faults.before_writes.append(lambda: act(home, "last"))
+    take_over(office, KEYS)
+    assert labels(office.database) == ["last"]
+
+
+def test_of_two_takeovers_at_once_one_wins(home, office, faults, tmp_path):
+    branch = standby_of(home, KEYS, tmp_path / "branch")
+    faults.before_writes.append(lambda: take_over(branch, KEYS))
+    with fails("takeover-lost"):
+        take_over(office, KEYS)
+    act(branch, "mine")
+    with fails("not-writer"):
+        keep_all(office)
+
+
+def test_a_writer_that_is_restored_in_its_place_goes_on_with_the_stores_log(home, tmp_path):
+    backup = copy_of(home, KEYS, tmp_path / "backup")
+    act(home, "paid")
+    copy_of(backup, KEYS, home.root)
+    earlier_process = uploader.Uploader(home)
+    begin(home)
+    act(home, "next")
+    assert labels(home.database) == ["paid", "next"]
+    with fails("log-replaced"):
+        earlier_process.keep(0)
+
+
+def test_an_old_copy_elsewhere_becomes_a_standby(home, tmp_path):
+    backup = copy_of(home, KEYS, tmp_path / "backup")
+    act(home, "paid")
+    with fails("not-writer"):
+        begin(backup)
+    act(home, "next")
+
+
+def test_a_restored_store_confirms_nothing_until_it_is_renewed(home, office, tmp_path):
+    shutil.copytree(tmp_path / "store", tmp_path / "old")
+    act(home, "paid")
+    shutil.rmtree(tmp_path / "store")
+    (tmp_path / "old").rename(tmp_path / "store")
+    restart(home, KEYS)
+    with fails("store-stale"):
+        keep_all(home)
+    turn_on(home, KEYS, CLUSTER, tmp_path / "store")
+    take_over(office, KEYS)
+    assert labels(office.database) == ["paid"]
+
+
+def test_no_standby_takes_a_half_written_log(home, office, faults, tmp_path):
+    record(home, *["x" * 20_000] * 60)
+    faults.before_writes += [lambda: None, lambda: setattr(faults, "lost_answers", 1)]
+    with pytest.raises(StoreUnavailable):
+        turn_on(home, KEYS, CLUSTER, tmp_path / "store")
+    with fails("store-empty"):
+        take_over(office, KEYS)
+
+
+def test_a_silent_store_leaves_the_clients_lock_free(home, faults, monkeypatch):
+    writing, answer = threading.Event(), threading.Event()
+    faults.before_writes.append(lambda: (writing.set(), answer.wait()))
+    with monkeypatch.context() as patch, fails("store-pending"):
+        patch.setattr(uploader, "KEEP_S", 0)
+        act(home, "slow")
+    writing.wait()
+    home.lock().release()
+    answer.set()
+    keep_all(home)
+
+
+@pytest.mark.parametrize(
+    "remove", [lambda it: role_file(it).unlink(), lambda it: store_state_store(it, None)]
+)
+def test_an_edit_makes_no_standby_a_writer(office, remove):
+    remove(office)
+    with fails("not-writer"):
+        keep_all(office)
