@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NoReturn
 
+from assent._client.keeping import uses_store
 from assent._client.payments.results import Outcome
 from assent._device.locating import NETWORKS, find_datadir
 from cluster.errors import ClusterError, UsageError
@@ -51,9 +52,9 @@ def locate(datadir: str | os.PathLike[str] | None, network: str | None, role: st
 
 
 class UnlockedKeys:
-    """The two keys with which a member talks to others. The seed and the passphrase are not kept."""
+    """The two keys with which a member talks to others. Only a client with a state store keeps its seed."""
 
-    __slots__ = ("_identity", "_transport")
+    __slots__ = ("__weakref__", "_identity", "_transport", "store_keys")
 
     def __init__(self, datadir: DataDir, passphrase: str, party: Party | None = None) -> None:
         """Decrypt the seed file. Raise WrongPassphrase, or StateError if it is damaged or is not that of `party`."""
@@ -61,8 +62,13 @@ class UnlockedKeys:
         try:
             keys = seed.keys(datadir.network) if party is None else party.keys(seed)
             self._identity, self._transport = keys.identity(), keys.transport()
+            self.store_keys = seed.copy().keys(datadir.network) if uses_store(datadir) else None
         finally:
             seed.wipe()
+        if self.store_keys is not None:
+            from assent._client.stored_log.uploader import uploader_of
+
+            uploader_of(datadir).access.borrow(self)
 
     def identity(self) -> IdentityKey:
         """Return the key that signs messages."""

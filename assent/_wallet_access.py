@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from assent._calls import UnlockedKeys, check_seconds, check_type, passphrase_required, with_outcome
 from assent._client import holdings
 from assent._client.client_device import reject_viewer
+from assent._client.keeping import prepare, uses_store
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payments.command import PaymentCommand
 from assent._client.records import wallet_of, wallets_of_client
@@ -35,6 +36,12 @@ class WalletAccess:
         if self._closed.is_set():
             raise ValueError("this Wallet is closed")
 
+    def _prepare(self) -> None:
+        """Compare with the state store, if there is one, before something new is recorded."""
+        self._check_open()
+        with with_outcome():
+            prepare(self._datadir, self._progress)
+
     def _unlocked(self, action: str = "make or change payments") -> UnlockedKeys:
         keys = self._keys
         self._check_open()
@@ -47,6 +54,11 @@ class WalletAccess:
     @contextmanager
     def _opened(self) -> Iterator[SyncedWallet]:
         self._check_open()
+        if uses_store(self._datadir):
+            from assent._client.stored_log.uploader import restart_uploader, uploader_of
+
+            if uploader_of(self._datadir).is_outdated():  # a program outlives a takeover on its machine
+                restart_uploader(self._datadir)
         with with_outcome(), opened(self._datadir, "client") as party:
             known = KnownWallet.of(wallet_of(wallets_of_client(party), self._wallet.charter.name))
             with open_wallet(self._progress, self._datadir, known, party) as wallet:

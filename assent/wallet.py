@@ -222,7 +222,7 @@ class Wallet(WalletAccess):
         check_type(str, optional=True, key=key)
         check_type(str, label=label)
         check_type(bool, sync=sync)
-        self._check_open()
+        self._prepare()
         datadir = self._datadir
         if key is not None:
             return keyed_address(self._progress, datadir, self.name, key, label, sync=sync, for_program=True)[
@@ -249,6 +249,7 @@ class Wallet(WalletAccess):
         check_type(str, key=key, note=note)
         if description_hash is not None:
             check_type(str, description_hash=description_hash)
+        self._prepare()
         with self._connected("create invoices") as (client, wallet):
             wish = InvoiceWish(amount_msat, note, life_s, key, description_hash)
             return invoices.create_invoice(client, wallet, wish)[0]
@@ -296,6 +297,7 @@ class Wallet(WalletAccess):
         check_type(str, name=name)
         allowed = parse_scopes([scopes] if isinstance(scopes, str) else map(str, scopes))
         keys, limits = self._unlocked("connect an app"), AppLimits(daily_sats, max_fee_sats)
+        self._prepare()
         with opened(self._datadir, "client") as party:
             order, relay_url = check_app(party, TokenOrder(name, allowed, self.name, life_s=life_s), limits)
             return create_connection(party, keys, order, limits, relay_url).text
@@ -362,6 +364,7 @@ class Wallet(WalletAccess):
         """
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent, signs=sign_intent))
+        self._prepare()
         with self._paying(wait_s, key=key) as command:
             return pay_order(command, completed(order, command.wallet, listed), until_confirmed=False)
 
@@ -388,6 +391,7 @@ class Wallet(WalletAccess):
         check_type(bool, batch=batch)
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent))
+        self._prepare()
         with self._paying(key=key) as command:
             return queue_payment(command, completed(order, command.wallet, listed), batch=batch)
 
@@ -422,6 +426,7 @@ class Wallet(WalletAccess):
         order = replace(
             order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE, ignores_links=ignore_link
         )
+        self._prepare()
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
             if names_source(invoice, skips_address=True):
@@ -470,6 +475,7 @@ class Wallet(WalletAccess):
         check_seconds(wait_s=wait_s)
         wish = LoopWish(sats, provider, channel, max_fee_msat, max_cost_sats)
         order = Order(PaymentKind.INVOICE, key=key, front_end="python")
+        self._prepare()
         with self._connected("loop out") as (client, wallet):
             command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
             return follow_loop_out(command, start_loop_out(command, wish, order)[0])
@@ -531,6 +537,7 @@ class Wallet(WalletAccess):
         check_type(str, note=note, leaf=leaf)
         check_seconds(wait_s=wait_s)
         keys, request = self._unlocked(), Request(psbt_of(psbt), note, NO_ID, None, leaf)
+        self._prepare()
         with opened(self._datadir, "client") as party, as_usage_error("the PSBT"):
             client = ClientSession(self._progress, party, keys, wallets_of_client(party))
             signed = sign_psbt(

@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from assent.events import Progress, ignore
-from cluster.errors import Waiting
+from cluster.errors import ClusterError, StateError, Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.process.party import Party
+from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 
 if TYPE_CHECKING:
     from assent._client.stored_log.uploader import Uploader
 
-__all__ = ["NotKept", "begin", "is_kept", "keep", "keep_all", "role_file", "unlock_store", "uses_store"]
+__all__ = [
+    "NotKept",
+    "begin",
+    "is_kept",
+    "keep",
+    "keep_all",
+    "kept_client",
+    "prepare",
+    "role_file",
+    "unlock_store",
+    "uses_store",
+]
 
 
 class NotKept(Waiting):
@@ -24,7 +37,7 @@ class NotKept(Waiting):
 
 def role_file(datadir: DataDir) -> Path:
     """Return the file that says whether this data directory is the writer or a standby."""
-    return datadir.path / "state-store.role"
+    return datadir.store_role_file
 
 
 def uses_store(datadir: DataDir) -> bool:
@@ -59,6 +72,18 @@ def begin(datadir: DataDir, progress: Progress = ignore) -> None:
         begin_as_writer(_uploader(datadir), progress)
 
 
+def prepare(datadir: DataDir, progress: Progress = ignore) -> None:
+    """Call `begin` before something new is recorded. A silent store is no error, since the act itself will wait."""
+    try:
+        begin(datadir, progress)
+    except NotKept as error:
+        if isinstance(error.__cause__, ClusterError):  # the passphrase is wrong or unreadable
+            raise error.__cause__ from None
+        if error.code != "store-pending":
+            error.facts = {"outcome": None}
+            raise
+
+
 def keep(party: Party, *, fresh: bool = False) -> None:
     """Release the client's lock, and wait until the store holds all that `party` has seen. Raise NotKept otherwise.
 
@@ -67,7 +92,18 @@ def keep(party: Party, *, fresh: bool = False) -> None:
     if uses_store(party.datadir):
         party.leave()
         assert party.left is not None
-        _uploader(party.datadir).keep(party.left.height, fresh=fresh)
+        uploader = _uploader(party.datadir)
+        uploader.keep(party.left.height, fresh=fresh)
+        if uploader.is_restarted:
+            _check_not_set_aside(party)
+
+
+@contextmanager
+def kept_client(datadir: DataDir) -> Iterator[Party]:
+    """Open a client for a `with` block, whose result leaves only after `keep`."""
+    with opened(datadir, "client") as party:
+        yield party
+        keep(party)
 
 
 def keep_all(datadir: DataDir, *, fresh: bool = False) -> None:
@@ -79,6 +115,15 @@ def keep_all(datadir: DataDir, *, fresh: bool = False) -> None:
 def is_kept(datadir: DataDir, height: int) -> bool:
     """Return True if the store holds the first `height` records. Otherwise start their upload, without waiting."""
     return not uses_store(datadir) or _uploader(datadir).is_kept(height)
+
+
+def _check_not_set_aside(party: Party) -> None:
+    """Another thread may have taken the store's log since `party` wrote to the old one."""
+    try:
+        party.enter()
+    except StateError as error:
+        raise NotKept(f"{error}; try again", code="log-replaced") from None
+    party.leave()
 
 
 def _uploader(datadir: DataDir) -> Uploader:

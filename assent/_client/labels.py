@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from pathlib import Path
 
 from msgspec import Struct
 
+from assent._client.keeping import keep
 from assent._client.payment_state.labels import attempt_txids, standing_labels
 from assent._client.payment_state.refused_coins import Objection, RefusedCoins
 from assent._client.payments.repeats import find_named
@@ -68,7 +70,7 @@ def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: 
             raise
         return _label_transaction(datadir, wallet, txid, text)
     address = script_to_address(script, wallet.public.network) or ref
-    with _opened(datadir, wallet) as opened:
+    with _changing(datadir, wallet) as opened:
         opened.labels.put("addr", address, text)
     return Label("addr", address, text)
 
@@ -76,6 +78,14 @@ def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: 
 def _opened(datadir: DataDir, wallet: Wallet) -> AbstractContextManager[SyncedWallet]:
     """Open the wallet with its payments indexed, without contacting the chain backend."""
     return open_wallet(ignore, datadir, KnownWallet(wallet, wallet.next_indexes))
+
+
+@contextmanager
+def _changing(datadir: DataDir, wallet: Wallet) -> Iterator[SyncedWallet]:
+    with _opened(datadir, wallet) as opened:
+        yield opened
+        if opened.ledger.party is not None:
+            keep(opened.ledger.party)
 
 
 def _newest_txid(datadir: DataDir, wallet: Wallet, name: str) -> str | None:
@@ -95,7 +105,7 @@ def _newest_txid(datadir: DataDir, wallet: Wallet, name: str) -> str | None:
 
 
 def _label_transaction(datadir: DataDir, wallet: Wallet, txid: str, text: str) -> Label:
-    with _opened(datadir, wallet) as opened:
+    with _changing(datadir, wallet) as opened:
         for _, requested in opened.ledger.index.requested(txid):  # a whole request id looks like a txid
             txid = shown_txid(requested)
         opened.labels.put_transactions(attempt_txids(opened.ledger, txid), text)
@@ -103,7 +113,7 @@ def _label_transaction(datadir: DataDir, wallet: Wallet, txid: str, text: str) -
 
 
 def _label_coin(datadir: DataDir, wallet: Wallet, outpoint: str, text: str, *, frozen: bool | None) -> Label:
-    with _opened(datadir, wallet) as opened:
+    with _changing(datadir, wallet) as opened:
         book, labels = opened.book, opened.labels
         warnings = _coin_warnings(book, outpoint)
         labels.put("output", outpoint, text, spendable=None if frozen is None else not frozen)
@@ -127,7 +137,7 @@ def import_labels(datadir: DataDir, wallet: Wallet, file: Path) -> LabelImport:
         lines = lines_of(read_user_file(file, max_bytes=_MAX_BYTES))
     except StateError as error:
         raise UsageError(str(error)) from None
-    with _opened(datadir, wallet) as opened:
+    with _changing(datadir, wallet) as opened:
         result = opened.labels.take(lines, partial(attempt_txids, opened.ledger))
     if not result.records:
         cause = "".join(f" (line {note.line}: {note.reason})" for note in result.left_out[:1])

@@ -6,6 +6,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,7 +17,7 @@ from msgspec import Struct, field
 from assent._device.locating import NETWORKS, find_datadir
 from assent.cli.output import Output
 from assent.events import Level
-from cluster.errors import UsageError, WrongPassphrase
+from cluster.errors import ClusterError, UsageError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
 from cluster.process.hardening import conceal_process
@@ -155,13 +156,36 @@ class Call(Struct, frozen=True):
         while True:
             try:
                 passphrase = self.passphrase.read()
-                return passphrase, unseal_seed(datadir, passphrase)
+                return passphrase, _shared_with_store(datadir, unseal_seed(datadir, passphrase))
             except WrongPassphrase as wrong:
                 if not self.passphrase.asks or tried == TRIES:
                     raise
                 self.output.talk(f"{wrong}; try again in {tried} s", Level.WARNING)
                 time.sleep(tried)
                 tried += 1
+
+
+def _shared_with_store(datadir: DataDir, seed: Seed) -> Seed:
+    """Let the command write to a client's state store, also after it has wiped `seed`."""
+    if datadir.store_role_file.exists():
+        from assent._client.keeping import unlock_store
+
+        unlock_store(datadir, seed.copy().keys(datadir.network))
+    return seed
+
+
+def _store_of(call: Call) -> AbstractContextManager[None]:
+    if click.get_current_context().info_name == "run":  # a node must load no client code
+        return nullcontext()
+    try:
+        datadir = find_datadir(call.datadir, call.network, "client")
+        if not datadir.store_role_file.exists():
+            return nullcontext()
+    except (ClusterError, OSError):  # the command needs no data directory, or reports this itself
+        return nullcontext()
+    from assent.cli.stored_client import using_store
+
+    return using_store(call, datadir)
 
 
 def common(command: Callable[..., None]) -> Callable[..., None]:
@@ -177,7 +201,9 @@ def common(command: Callable[..., None]) -> Callable[..., None]:
         if "passphrase_file" in options:
             conceal_process()
         source = PassphraseSource(options.pop("passphrase_file", None), options.pop("passphrase_fd", None))
-        command(Call(output, options.pop("datadir"), options.pop("network"), source), **options)
+        call = Call(output, options.pop("datadir"), options.pop("network"), source)
+        with _store_of(call):
+            command(call, **options)
 
     return _with_last_options(
         wrapped,

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import click
 
+from assent._client.keeping import keep
 from assent._client.keygen import (
     Proposal,
     check_wallet_name,
@@ -98,6 +99,7 @@ def propose_wallet(
         else:
             print_proposal(call.output, proposal, client.party.need_roster(), thresholds)
             wallet = make_wallet(client, proposal.charter, proposal.earlier, timeout_s, life_s, manual=True)
+        keep(client.party)
     _print_wallet(call.output, wallet, digest(proposal.encoded), thresholds)
 
 

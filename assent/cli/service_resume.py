@@ -11,7 +11,7 @@ from assent._client.held_programs import Hold
 from assent._client.hold.deciding import Decisions
 from assent._client.hold.resuming import Resumed, list_hold, resume_programs
 from assent._client.hold.review import HeldPayment, HoldReview
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
@@ -30,6 +30,7 @@ _WITH_TXID = re.compile(r"(.+)=([0-9a-fA-F]{8,64})")
 
 @click.command()
 @common
+@passphrase_options
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 @click.option("--list", "only_list", is_flag=True, help="Only list the missed spends and the held payments.")
 @click.option(

@@ -167,11 +167,13 @@ def token_list(call: Call) -> None:
 
 @token.command("revoke")
 @common
+@passphrase_options
 @click.argument("name", metavar="NAME|ID")
 def token_revoke(call: Call, *, name: str) -> None:
     """Revoke a token at once, and withdraw its unsigned payments.
 
     This needs neither the passphrase nor the network, and can be repeated. The first 8 digits of an id are enough.
+    With a state store, it then waits for that, which takes the running wallet service or the passphrase.
     """
     revocation = revoke_and_withdraw(call.output.report, client_datadir(call), name)
     facts = structs.asdict(revocation)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import click
 
 from assent._client.coordinator import require_coordinator
+from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from assent._client.wallet_import import ImportedWallet, import_wallets, signers_title
 from assent.cli.call import Call
@@ -30,6 +31,7 @@ def take_wallets(call: Call, name: str, *, sure: bool) -> None:
             return sure or click.confirm("Does every fingerprint match?", err=True)
 
         result = import_wallets(client, name, confirm)
+        keep(client.party)
     for imported in result.imported:
         call.output.talk(_used_addresses(imported))
     facts = [

@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from assent._client.addresses.lanes import receiving_lane, start_lane, stored_history
 from assent._client.held_programs import HoldReason, check_not_held, hold_of
+from assent._client.keeping import keep, kept_client
 from assent._client.payment_state.address_keys import count_of_token, index_of_key
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
@@ -75,7 +76,8 @@ def hand_out_address(
 ) -> NewAddress:
     """Record and return the client's next receiving address. Call this right after a sync of `wallet`.
 
-    The client's data directory is locked for the duration, and unlocked afterwards. With `for_device`, the last tenth
+    The client's data directory is locked for the duration, and unlocked afterwards. The caller waits for the state
+    store. With `for_device`, the last tenth
     of the gap limit is not used, so that a stolen device cannot leave this client without addresses.
 
     Raises:
@@ -107,7 +109,7 @@ def new_address(
     progress: Progress, datadir: DataDir, name: str, *, sync: bool = True, strict: bool = True
 ) -> NewAddress:
     """Sync the client's wallet `name`, and then act as `hand_out_address`. Without `sync`, use what is stored."""
-    with opened(datadir, "client") as party:
+    with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
         check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
@@ -131,6 +133,7 @@ def address_for_key(
 ) -> tuple[NewAddress, bool]:
     """Return the receiving address that has this key, and True if this call handed it out. This uses no network.
 
+    The caller waits for the state store.
     `wallet` must have been opened with `party`. The address gets `label` unless it has one. With `for_program`, the
     last tenth of the gap limit is not used, so that a stolen token cannot leave this client without addresses.
     The address counts against the limit of `token`. A held client hands out only the address `for_move`.
@@ -167,7 +170,7 @@ def keyed_address(
 ) -> tuple[NewAddress, bool]:
     """Act as `address_for_key` for the client's wallet `name`. With `sync`, sync it if the key is new."""
     _check_key_and_label(key, label)
-    with opened(datadir, "client") as party:
+    with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
         require_complete(entry.wallet)
         with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
@@ -180,7 +183,7 @@ def keyed_address(
 
 def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
     """Return the last address that the client handed out, with its index, or None if there is none."""
-    with opened(datadir, "client") as party:
+    with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
         _check_not_removed(party)
     public, index = require_complete(entry.wallet).public, entry.next_address - 1
@@ -189,7 +192,7 @@ def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
 
 def address_at(datadir: DataDir, name: str, index: int) -> str:
     """Return the receiving address at `index` of a client's wallet. New addresses will be above it."""
-    with opened(datadir, "client") as party:
+    with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
         _check_not_removed(party)
         if index >= entry.next_address:
@@ -224,6 +227,7 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
             start_lane(party, entry, next_receive, record.at_ms)
     with WalletDb.opened(datadir, wallet) as book, book.writing():
         book.scans.recheck_handed_out()  # other software may have handed them out long ago
+    keep(party)
     return address_window(wallet)
 
 

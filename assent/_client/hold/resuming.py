@@ -12,6 +12,7 @@ from assent._client.addresses.addresses import gap_start
 from assent._client.held_programs import HoldReason, hold_of
 from assent._client.hold.deciding import Decided, Decisions
 from assent._client.hold.review import HoldReview, review_hold
+from assent._client.keeping import keep_all
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.missed_requests import ask_for_missed
 from assent._client.records import wallet_of, wallets_of_client
@@ -86,7 +87,9 @@ def resume_programs(
                     "the list of spends and held payments has changed meanwhile; run this command again",
                     code="concurrent-payment",
                 )
-            return _store(wallet, next_index or 0, Decided(wallet.ledger, decisions))
+            resumed = _store(wallet, next_index or 0, Decided(wallet.ledger, decisions))
+    keep_all(datadir)
+    return resumed
 
 
 @contextmanager

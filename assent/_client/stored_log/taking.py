@@ -21,7 +21,7 @@ from assent._client.stored_log.role import (
     standby_text,
     write_role,
 )
-from assent._client.stored_log.uploader import Uploader, forget_uploader, uploader_of
+from assent._client.stored_log.uploader import Uploader, forget_uploader, restart_uploader
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
 from cluster.io.state_store.findings import Code, StoreFault
@@ -54,9 +54,7 @@ def begin_as_writer(uploader: Uploader, progress: Progress) -> None:
         refusal = StateError(standby_text(role), code="not-writer")
         refusal.facts = {"outcome": None}  # the writer may have paid
         raise refusal
-    forget_uploader(datadir)
-    uploader_of(datadir).unlock(uploader.keys)
-    return uploader_of(datadir).keep(None)
+    return restart_uploader(datadir).keep(None)
 
 
 def take_log(remote: Remote, progress: Progress) -> None:

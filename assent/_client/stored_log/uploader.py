@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import os
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec import ValidationError, convert
+
 from assent._client.keeping import NotKept
 from assent._client.stamps import log_stamp
+from assent._client.stored_log.access import Access
 from assent._client.stored_log.faults import explained, not_kept
 from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.service_keep import KeepReply, KeepRequest, upload_through_service
 from assent._client.stored_log.uploading import Uploads
+from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
+from cluster.process.control_socket import Request, process_at
 from cluster.protocol.keys.seed import Keys
 
-__all__ = ["KEEP_S", "Uploader", "forget_uploader", "uploader_of"]
+__all__ = ["KEEP_S", "Uploader", "answer_keep", "forget_uploader", "restart_uploader", "uploader_of"]
 
 KEEP_S = 10.0
 """How long an act waits for the store before it is reported as pending."""
@@ -31,11 +38,13 @@ _IDLE_S = 30.0
 class Uploader:
     """Uploads on request. `trouble` is why the last upload failed, and `listeners` are called after each one."""
 
-    def __init__(self, datadir: DataDir) -> None:
+    def __init__(self, datadir: DataDir, earlier: Uploader | None = None) -> None:
         self.datadir = datadir
+        self.access: Access = Access() if earlier is None else earlier.access
+        self.is_restarted = earlier is not None
+        self._id = os.urandom(8).hex()
         self.trouble: NotKept | None = None
         self.listeners: list[Callable[[], None]] = []
-        self._keys: Keys | None = None
         self._uploads = Uploads(datadir)
         self._remote: Remote | None = None
         self._changed = threading.Condition()
@@ -49,20 +58,23 @@ class Uploader:
 
     def unlock(self, keys: Keys) -> None:
         """Give the uploader the client's keys."""
-        self._keys = keys
+        self.access.own = keys
 
     @property
     def keys(self) -> Keys:
         """The client's keys. Raises NotKept if this process has none."""
-        if self._keys is None:
+        if (keys := self.access.keys) is None:
             raise NotKept(
-                "the state store needs the passphrase or a running wallet service", code="store-pending"
+                "the state store can be reached only with the passphrase or through the wallet service; "
+                "give the passphrase, or run `assent run`",
+                code="store-pending",
             )
-        return self._keys
+        return keys
 
     def keep(self, height: int | None, *, fresh: bool = False) -> None:
         """Wait until the store holds the first `height` records, or all present ones. Raise NotKept otherwise."""
         self._uploads.check_writer()
+        self._prompt_if_needed()
         if height is None:
             height = Witness.head_in(log_stamp(self.datadir)).height
             fresh = fresh or not height  # the witness file cannot be read
@@ -89,11 +101,39 @@ class Uploader:
                 self._request()
             return self._height >= height
 
+    def is_outdated(self) -> bool:
+        """Return True if the local log has been replaced, so that this uploader confirms nothing more."""
+        return self._uploads.is_outdated()
+
+    def answer(self, request: KeepRequest) -> KeepReply:
+        """Start an upload for another process, or say how it has ended. This never waits."""
+        with self._changed:
+            if request.uploader != self._id:
+                return KeepReply(KeepRequest(self._id, self._request()))
+            if self._finished < request.number:
+                return KeepReply(request)
+            if self.trouble is None:
+                return KeepReply(request, self._height)
+            return KeepReply(request, failure=(self.trouble.code, str(self.trouble)))
+
     def close(self) -> None:
         """End the thread after its present upload, without waiting for that."""
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
+
+    def _prompt_if_needed(self) -> None:
+        prompt = self.access.prompt
+        if prompt is None or self.access.keys is not None or self._service_must_upload():
+            return
+        if threading.current_thread() is threading.main_thread():
+            try:
+                prompt()
+            except ClusterError as error:
+                raise not_kept(error) from error
+
+    def _service_must_upload(self) -> bool:
+        return self.access.keys is None and process_at(self.datadir.control_socket) != 0
 
     def _request(self) -> int:
         """Ask for an upload that starts after this call, and return its number."""
@@ -132,7 +172,12 @@ class Uploader:
 
     def _upload(self) -> tuple[int, NotKept | None]:
         try:
-            self._remote = self._remote or Remote.open(self.datadir, self.keys)
+            if self._service_must_upload():
+                height = upload_through_service(self.datadir, KEEP_S)
+                self._uploads.check_writer()
+                return height, None
+            keys = self.keys
+            self._remote = self._remote or Remote.open(self.datadir, keys)
             with explained(self._remote.store.where):
                 return self._uploads.upload(self._remote), None
         except Exception as error:
@@ -161,3 +206,22 @@ def forget_uploader(datadir: DataDir) -> None:
     """Forget the keys and all confirmations, as at a start. Nothing that was read from the log may be in use."""
     if (uploader := _UPLOADERS.pop(datadir.path, None)) is not None:
         uploader.close()
+
+
+def restart_uploader(datadir: DataDir) -> Uploader:
+    """Forget all confirmations but keep the keys, because the log has been replaced."""
+    earlier = uploader_of(datadir)
+    uploader = _UPLOADERS[datadir.path] = Uploader(datadir, earlier)
+    earlier.close()
+    return uploader
+
+
+def answer_keep(datadir: DataDir, request: Request) -> KeepReply:
+    """Answer the control verb `keep` in the wallet service."""
+    uploader = uploader_of(datadir)
+    if uploader.access.keys is None:  # it would ask itself
+        raise NotKept("the wallet service has not opened the store yet; try again", code="store-pending")
+    try:
+        return uploader.answer(convert(request, KeepRequest))
+    except ValidationError as error:
+        raise UsageError(f"invalid request: {error}") from None

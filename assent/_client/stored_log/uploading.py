@@ -35,6 +35,10 @@ class Uploads:
         self._position: Position | None = None
         self._written_at: float | None = None
 
+    def is_outdated(self) -> bool:
+        """Return True if the local log has been replaced since this object was made."""
+        return read_role(self._datadir).generation != self._generation
+
     def check_writer(self) -> None:
         """Raise NotKept unless this directory is the writer, and still has the log that this process began with."""
         role = read_role(self._datadir)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from assent._client.keeping import NotKept, keep_all
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
@@ -72,6 +73,17 @@ def revoke_and_withdraw(progress: Progress, datadir: DataDir, name: str) -> Revo
         raise type(error)(
             f"the token {token.record.name} is revoked, but its payments cannot be listed: {error}",
             code=error.code,
+        ) from None
+    finally:
+        _confirm(datadir, token)
+
+
+def _confirm(datadir: DataDir, token: StoredToken) -> None:
+    try:
+        keep_all(datadir, fresh=True)
+    except NotKept as error:
+        raise NotKept(
+            f"only this machine refuses the token {token.record.name} so far: {error}", code=error.code
         ) from None
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from assent._client.labels import export_labels, import_labels, set_label
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
 from assent.cli.output import Output
@@ -23,6 +23,7 @@ _MAX_LINES_SHOWN = 20
 
 @click.command()
 @common
+@passphrase_options
 @click.argument("what")
 @click.argument("name", default="")
 @wallet_option
@@ -54,6 +55,7 @@ def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None)
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 @click.option("--take", type=click.Path(path_type=Path), help="Import the labels from this BIP 329 file.")
 @click.option(

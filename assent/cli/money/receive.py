@@ -6,7 +6,7 @@ import click
 
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.labels import set_label
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import is_relayed, wallet_option
@@ -25,6 +25,7 @@ no_sync_option = click.option(
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 @click.option("--label", "name", default="", help="Label for the address, such as rent.")
 @click.option(

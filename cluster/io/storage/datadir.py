@@ -155,6 +155,11 @@ class DataDir:
         return self.path / "new-coordinator"
 
     @property
+    def store_role_file(self) -> Path:
+        """The file that says whether a client with a state store is the writer or a standby."""
+        return self.path / "state-store.role"
+
+    @property
     def backup_dir(self) -> Path:
         """The directory of recovery data and descriptors, which the owner should copy elsewhere."""
         return self.path / "backup"

@@ -92,6 +92,10 @@ class Seed(_Redacted):
         """
         return Seed(self._derive(f"{role} seed", "", 0))
 
+    def copy(self) -> Seed:
+        """Return an equal seed that `wipe` on this one leaves intact."""
+        return Seed(self._live())
+
     def wipe(self) -> None:
         """Overwrite the entropy with zeros. Any later use raises ValueError."""
         self._entropy[:] = bytes(len(self._entropy))
