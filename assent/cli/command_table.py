@@ -47,6 +47,7 @@ GROUPS = {
     },
     "Coins and payments": {
         "coins": Entry("money.balance:coins", "List the wallet's UTXOs."),
+        "payees": Entry("money.payees:payees", "List the named payees, and those in the policies."),
         "bump": Entry("money.replace:bump", "Raise the fee of an unconfirmed payment (RBF)."),
         "cancel": Entry("money.replace:cancel", "Withdraw a waiting payment, or cancel a signed one (RBF)."),
         "finish": Entry("money.replace:finish", "Broadcast a payment that another client had signed."),

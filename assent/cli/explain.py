@@ -29,7 +29,7 @@ def explain_request(call: Call, *, request: str) -> None:
     """Explain this node's verdict on a payment request, rule by rule.
 
     The output also says what would change the verdict. ID is any id of the payment, as for `assent approve`.
-    An approver's device and a client show each node's verdict instead.
+    An approver's device and a client show each node's verdict instead, also for a finished payment.
 
     \b
     Examples:

@@ -23,7 +23,7 @@ from cluster.protocol.requests.list_payloads import (
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED
 from taproot import address_to_script, script_to_address
 
-__all__ = ["listed"]
+__all__ = ["listed", "payee_names"]
 
 _MAX_NAME_BYTES = 800
 """With this limit, the longest list fits into one relayed answer."""
@@ -32,8 +32,11 @@ _MAX_NAME_BYTES = 800
 def listed(wallet: SyncedWallet, wish: ListWish) -> ListResult:
     """Return a page of the coins, or the names. Raise ChainError if the coins are unknown."""
     wallet.sync()  # it also derives the wallet's own addresses, whose labels name no payee
-    if isinstance(wish, GetCoins):
-        return _coins(wallet, wish.skip)
+    return _coins(wallet, wish.skip) if isinstance(wish, GetCoins) else payee_names(wallet)
+
+
+def payee_names(wallet: SyncedWallet) -> NamesShown:
+    """Return the labels of the addresses outside a wallet that has been synced."""
     if wallet.ledger.party is not None:
         learn_from_own_node(wallet.ledger.party.datadir, wallet.known.wallet.charter, wallet.labels)
     names = sorted(_names(wallet), key=lambda payee: (payee.name.casefold(), payee.address))

@@ -113,6 +113,10 @@ class NewPayee(AboutWallet, frozen=True):
     name: Short
 
 
+class GetNodePolicies(AboutWallet, frozen=True, tag="node-policies"):
+    """Ask every node for its policy, as an approver."""
+
+
 class CheckPayee(NewPayee, frozen=True, tag="check-payee"):
     """Read a payee without proposing it."""
 
@@ -147,7 +151,7 @@ class GetBatchFees(Batch, frozen=True, tag="batch-fees"):
 
 Act = (
     State | GetCondition | Prove | Live | Lock | Ask | Pay | GetBalances | GetHistory | Export | ListCoins
-    | ListPayees | AboutProposals | DraftBatch | GetBatchFees | WalletAct
+    | GetNodePolicies | ListPayees | AboutProposals | DraftBatch | GetBatchFees | WalletAct
 )  # fmt: skip
 
 

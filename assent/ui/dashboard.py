@@ -26,6 +26,7 @@ from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Passphrases
 from assent.ui.payees import Payees
 from assent.ui.paying import Paying
+from assent.ui.policies import policy_facts
 from assent.ui.proposing import Proposing
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
 from assent.ui.services import NodeRelay, Service
@@ -45,7 +46,13 @@ _DAY_S = 86_400
 _WATCHED_REQUESTS = 20
 _Sending = wallet_acts.AboutDrafts | acts.Batch | acts.Pay
 _AboutAddresses = acts.Ask | wallet_acts.NewAddress | wallet_acts.PaymentLink
-_AboutPayees = wallet_acts.ReadPayee | wallet_acts.GetPayees | acts.ListPayees | acts.AboutProposals
+_AboutPayees = (
+    wallet_acts.ReadPayee
+    | wallet_acts.GetPayees
+    | acts.ListPayees
+    | acts.AboutProposals
+    | acts.GetNodePolicies
+)
 
 
 class ActFailed(Event, frozen=True):
@@ -180,6 +187,10 @@ class Dashboard:
                 return self._payees.offered(act.wallet)
             case acts.ListPayees():
                 return self._payees.listed(act.wallet, fresh=act.fresh)
+            case acts.GetNodePolicies():
+                if self._treasurer is None:
+                    raise not_allowed()
+                return policy_facts(self._treasurer.policies(act.wallet))
             case acts.ListProposals():
                 return self._proposing.open(act.wallet)
             case acts.CheckPayee():

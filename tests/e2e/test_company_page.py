@@ -14,6 +14,7 @@ from e2e.joined import Devices
 from e2e.page_devices import PageDevices, commands_under
 from e2e.tour import REPOSITORY
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
@@ -41,6 +42,22 @@ def finds_what_waits(page, pattern=""):
     found = page.until(line, name, rf"(?s){ID}.*{pattern}.*")
     page.called["ID"] = found[1][:16]
     return found[0]
+
+
+def treasurer_reads(page, client, absent):
+    """Check that ann reads what the client and the nodes show, and return her payees."""
+    for command, key in (("balance", "available_sats"), ("history", "history")):
+        eventually(lambda: page.facts(command, "ann").get(key) == page.facts(command, client)[key])  # noqa: B023
+    for payment in page.facts("payments", "ann")["payments"]:
+        assert "approve" in page.run(f"explain {payment['id']}", "ann")
+    assert page.facts("coins", "ann")["coins"]
+    shown = page.facts("policy show", "ann")
+    assert shown["missing"] == [{"node": absent, "reason": "no-answer"}]
+    for policy in shown["policies"]:
+        assert policy.items() - page.facts("policy show", policy["node"]).items() == {
+            ("node", policy["node"])
+        }
+    return page.run("payees", "ann")
 
 
 def sets_up(page, stack):
@@ -83,6 +100,12 @@ def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path,
     assert "approved by" in page.types("pay acme")["home"]
     chain.see(r"block \d+: ")
     assert re.search(r"(?s)(?=.*invoice 17)(?=.*acme)", page.types("history")["home"])
+    assert "as “acme”: tier `usual`" in treasurer_reads(page, "home", "spare")
+    for node in ("home", "branch"):
+        assert f"at {node}, as “acme”" in page.run("payees", node)
+    page.run("member suspend ann", "home")
+    assert page.facts("balance", "ann")["error"]["code"] == "member-suspended"
+    assert {"node": "home", "reason": "refused"} in page.facts("policy show", "ann")["missing"]
     assert page.left == []
 
 

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from msgspec import convert
 from msgspec.structs import replace
 
 from assent._client.addresses.addresses import NewAddress, process_address
 from assent._client.books.channels import ChannelFunds
-from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment
+from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment, Utxo
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, UsageError, one_line
 from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
+from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
+from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
     AddressTaken,
@@ -28,8 +30,32 @@ from cluster.protocol.requests.wallet_payloads import (
     Token,
     TransactionShown,
 )
+from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["WalletReport", "fetch_payments", "fetch_report", "newest_signed", "take_address", "with_channels"]
+__all__ = [
+    "Reader",
+    "WalletReport",
+    "fetch_coins",
+    "fetch_payments",
+    "fetch_report",
+    "newest_signed",
+    "take_address",
+    "with_channels",
+]
+
+
+_MAX_COINS = 200_000
+
+
+class Reader(Protocol):
+    """A node owner's or an approver's way to read one wallet at the wallet service."""
+
+    @property
+    def wallet(self) -> Wallet:
+        """The wallet as this device itself knows it."""
+
+    def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+        """Send a request, and return the answer. Raise the service's error, or PeerError."""
 
 
 class WalletReport(NamedTuple):
@@ -41,7 +67,7 @@ class WalletReport(NamedTuple):
     left_out: int
 
 
-def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletReport:
+def fetch_report(service: Reader, *, with_history: bool) -> WalletReport:
     """Return the wallet's balance and, if wanted, its history. Raise ChainError if the balance is unknown."""
     said = service.ask(GetOverview(MAX_LISTED if with_history else 0), Overview)
     has_payments = any(entry.payment_id for entry in said.history)
@@ -59,12 +85,40 @@ def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletRep
     )
 
 
-def with_channels(service: ServiceConnection, report: WalletReport) -> WalletReport:
+def with_channels(service: Reader, report: WalletReport) -> WalletReport:
     """Add what is ours in channels to a report. Raise RelayError if the first device is too old to tell."""
     said = service.ask(GetChannelFunds(), ChannelFundsShown).wallets
     funds = {one_line(each.wallet): convert(each, ChannelFunds, from_attributes=True) for each in said}
     balance = replace(report.balance, in_channels=funds.get(service.wallet.charter.name))
     return report._replace(balance=balance)
+
+
+def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
+    """Return the wallet's UTXOs, largest first. Raise PeerError if the pages do not add up."""
+    first = service.ask(GetCoins(), CoinsShown)
+    coins = list(first.coins)
+    for skip in range(COINS_PER_PAGE, min(first.count, _MAX_COINS), COINS_PER_PAGE):
+        coins += service.ask(GetCoins(skip), CoinsShown).coins
+    utxos = tuple({utxo.coin: utxo for utxo in map(_utxo, coins)}.values())
+    if len(utxos) != first.count or sum(utxo.sats for utxo in utxos) != first.total_sats:
+        raise PeerError(
+            "the coins changed while they were fetched, or are too many; try again, or list them on the client",
+            code="malformed-reply",
+        )
+    return utxos
+
+
+def _utxo(shown: CoinShown) -> Utxo:
+    return Utxo(
+        coin=f"{shown.txid}:{shown.vout}",
+        sats=shown.sats,
+        address=shown.address,
+        label=shown.label,
+        frozen=shown.use == "frozen",
+        confirmations=shown.confirmations,
+        ready=shown.use == "available" or (shown.use != "unconfirmed" and shown.confirmations > 0),
+        promised=shown.use == "reserved",
+    )
 
 
 def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[list[PaymentInfo], str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from assent._client.approver.approver import OpenRequest, find_request, list_requests
 from assent._client.approver.payees import find_payees, list_payees
@@ -22,7 +22,10 @@ from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection
 
-__all__ = ["ApproverInbox", "Entry", "Listed", "find_at_approver", "inbox_at_approver"]
+if TYPE_CHECKING:
+    from assent._client.payments.results import PaymentInfo
+
+__all__ = ["ApproverInbox", "Entry", "Listed", "find_at_approver", "find_or_report", "inbox_at_approver"]
 
 T = TypeVar("T")
 
@@ -86,6 +89,18 @@ def find_at_approver(connection: PersonConnection, typed: str, progress: Progres
         Refused: the request or change cannot be verified.
         PeerError: no coordinator replies.
     """
+    found = find_or_report(connection, typed, progress)
+    if isinstance(found, Found):
+        return found
+    from assent._client.payments.request_ids import PaymentRequest
+
+    raise no_open_request(PaymentRequest.reported(found))
+
+
+def find_or_report(
+    connection: PersonConnection, typed: str, progress: Progress
+) -> Found[Entry] | PaymentInfo:
+    """Act as `find_at_approver`, but return the wallet service's report of a payment that has no open request."""
     if digits := id_digits(typed):
         if view := _if_known(lambda: find_request(connection, digits, progress)):
             return Found(view, view.subject.request_id.hex())
@@ -131,7 +146,7 @@ def _find_transaction(connection: PersonConnection, digits: str, progress: Progr
     return Found(view, view.subject.request_id.hex())
 
 
-def _find_payment(connection: PersonConnection, typed: str, progress: Progress) -> Found[Entry]:
+def _find_payment(connection: PersonConnection, typed: str, progress: Progress) -> Found[Entry] | PaymentInfo:
     # Imported late, since approving a request by its own id needs no wallet.
     from assent._client.approver.service import read_payments
     from assent._client.payments.request_ids import PaymentRequest
@@ -151,5 +166,5 @@ def _find_payment(connection: PersonConnection, typed: str, progress: Progress) 
         else None
     )
     if view is None:
-        raise no_open_request(payment)
+        return payments[0]
     return Found(view, view.subject.request_id.hex(), payment.doubt)

@@ -5,7 +5,14 @@ from __future__ import annotations
 from assent._client.approver.approver import OpenRequest, find_request, list_requests
 from assent._client.approver.payees import reply_to_payee, require_say
 from assent._client.members.news import member_news
-from assent._device.inbox.at_approver import ApproverInbox, Entry, Listed, find_at_approver, inbox_at_approver
+from assent._device.inbox.at_approver import (
+    ApproverInbox,
+    Entry,
+    Listed,
+    find_at_approver,
+    find_or_report,
+    inbox_at_approver,
+)
 from assent._device.inbox.found import Found
 from assent._device.members.voters import ApproverVoter
 from assent.cli.call import Call
@@ -85,11 +92,18 @@ def answer(call: Call, reply: Reply) -> None:
 
 
 def explain(call: Call, typed_id: str) -> None:
-    """Print a request with each node's verdict. Only a node knows the reasons behind its own."""
+    """Print a request with each node's verdict, or a finished payment. Only a node knows its own reasons."""
     from assent._client.signing.verdicts import Verdicts
 
     with as_person(call) as (connection, roster):
-        view = find_at_approver(connection, typed_id, call.output.report).entry
+        found = find_or_report(connection, typed_id, call.output.report)
+        if not isinstance(found, Found):
+            from assent.cli.money.payments import payment_text
+
+            call.output.talk("this payment has no open request, so this is the wallet service's report")
+            call.output.give({"payment": found}, payment_text(call.output, found, is_relayed=True))
+            return
+        view = found.entry
         if not isinstance(view, RequestView):
             raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
         request, verdicts = OpenRequest.of(connection, view), Verdicts(roster)

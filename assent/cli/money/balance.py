@@ -18,9 +18,9 @@ from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
-from assent.cli.money.options import is_relayed, wallet_option, watching
+from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output, foreign
 from assent.events import Level
@@ -37,18 +37,25 @@ _CURRENT_S = 60
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 def balance(call: Call, *, wallet: str) -> None:
     """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
     It also shows what is yours in channels, and what they can send and receive, as the running wallet service sees
-    it, or else as a command last has.
+    it, or else as a command last has. Only an approver's device needs the passphrase, to ask the wallet service.
 
     \b
     Examples:
       assent balance
       assent balance --wallet savings --json
     """
+    if is_approver(call):
+        from assent.cli.money.at_approver import balances_at_approver
+
+        fetched, others = balances_at_approver(call, wallet)
+        _print_balance(call.output, fetched.balance, fetched.freshness, {}, others)
+        return
     if (report := _relayed_report(call, wallet)) is not None:
         others = {} if wallet else _balances_at_node(call, report.balance.wallet)
         _print_balance(call.output, report.balance, report.freshness, {}, others)
@@ -84,6 +91,12 @@ def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
+    if is_approver(call):
+        from assent._client.relayed.reading import fetch_report
+        from assent.cli.money.at_approver import reading
+
+        with reading(call, wallet) as reader:
+            return fetch_report(reader, with_history=with_history)
     if not is_relayed(call):
         return None
     from assent.cli.money.relayed import relayed_report
@@ -132,26 +145,42 @@ def _capacity_lines(name: str, capacity: Capacity | None) -> list[str]:
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 def coins(call: Call, *, wallet: str) -> None:
     """List the wallet's coins (UTXOs).
+
+    Only an approver's device needs the passphrase, to ask the wallet service.
 
     \b
     Examples:
       assent coins
     """
+    freshness, utxos = _read_coins(call, wallet)
+    sync_facts = _report_freshness(call.output, freshness)
+    call.output.give({"coins": utxos, **sync_facts}, _coins_text(utxos) if utxos else "no coins")
+
+
+def _read_coins(call: Call, wallet: str) -> tuple[Freshness, Sequence[Utxo]]:
+    if is_approver(call):
+        from assent._client.relayed.reading import fetch_coins, fetch_report
+        from assent.cli.money.at_approver import reading
+
+        with reading(call, wallet) as reader:
+            return fetch_report(reader, with_history=False).freshness, fetch_coins(reader)
     with watching(call, wallet) as synced:
-        sync_facts, utxos = _report_freshness(call.output, holdings.freshness(synced)), holdings.utxos(synced)
-        call.output.give({"coins": utxos, **sync_facts}, _coins_text(utxos) if utxos else "no coins")
+        return holdings.freshness(synced), holdings.utxos(synced)
 
 
 @click.command()
 @common
+@passphrase_options
 @wallet_option
 def history(call: Call, *, wallet: str) -> None:
     """List the wallet's transactions, newest last.
 
-    This also broadcasts any signed payment that the network lacks.
+    This also broadcasts any signed payment that the network lacks. Only an approver's device needs the passphrase,
+    to ask the wallet service.
 
     \b
     Examples:
@@ -159,7 +188,7 @@ def history(call: Call, *, wallet: str) -> None:
     """
     if (report := _relayed_report(call, wallet, with_history=True)) is not None:
         if report.left_out:
-            call.output.talk(f"{report.left_out:,} older transactions are shown only on the first device")
+            call.output.talk(f"{report.left_out:,} older transactions are left out; `assent ui` shows all")
         _print_history(call.output, report.history, report.freshness)
         return
     # Imported late: `balance` needs none of the code that asks a node.

@@ -12,9 +12,9 @@ import click
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import fetch_public_receipts, warn_of_stale_channels
-from assent.cli.money.options import wallet_option, watching
+from assent.cli.money.options import is_approver, wallet_option, watching
 from assent.events import Level
-from cluster.errors import UsageError
+from cluster.errors import ConfigError, UsageError
 
 __all__ = ["export"]
 
@@ -55,6 +55,8 @@ def export(
         check_target(out, replace=force)  # before the sync, which can take long
     elif call.output.as_json:
         raise UsageError("with --json, name the file for the CSV with --out")
+    if is_approver(call):
+        raise ConfigError("an approver exports the books under History in `assent ui`", code="wrong-role")
     with watching(call, wallet) as synced:
         if synced.trouble:
             call.output.talk(f"warning: new blocks may be missing: {synced.trouble}", Level.WARNING)

@@ -13,7 +13,16 @@ from assent.cli.call import Call
 from assent.cli.known_wallet import named_wallet
 from cluster.process.config import read_config
 
-__all__ = ["fee_of", "fee_options", "is_relayed", "wait_option", "wallet_option", "watching", "yes_option"]
+__all__ = [
+    "fee_of",
+    "fee_options",
+    "is_approver",
+    "is_relayed",
+    "wait_option",
+    "wallet_option",
+    "watching",
+    "yes_option",
+]
 
 _Command = Callable[..., None]
 
@@ -56,6 +65,11 @@ def fee_of(fee: str, within: int = 6) -> Fee:
     from assent._client.values import rate_kvb
 
     return Fee(rate_kvb(fee, "--fee") if fee else None, within)
+
+
+def is_approver(call: Call) -> bool:
+    """Return True on an approver's device, which reads the wallet at the wallet service."""
+    return read_config(call.locate("client")).role == "person"
 
 
 def is_relayed(call: Call) -> bool:

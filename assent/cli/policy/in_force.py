@@ -29,6 +29,7 @@ from assent.cli.policy.who_can import who_can
 from assent.events import Level
 from cluster.admin.pending import Difference
 from cluster.errors import one_line
+from cluster.process.config import read_config
 from cluster.signer.judge.profiles import ProfileComparison
 from policy.comparing.diff import compare
 
@@ -89,6 +90,7 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
 
 @policy.command("show", short_help="Print the active policy, or its budgets.")
 @common
+@passphrase_options
 @policy_wallet_option
 @click.option(
     "--budgets",
@@ -98,6 +100,8 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
 def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
     """Print the active policy exactly as it was written.
 
+    An approver's device prints the policy of every node, signed by that node. Only it needs the passphrase.
+
     \b
     Examples:
       assent policy show
@@ -106,6 +110,11 @@ def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
     datadir = call.locate()
     if budgets:
         show_budgets(call, datadir, wallet)
+        return
+    if read_config(datadir).role == "person":
+        from assent.cli.policy.at_approver import show_policies
+
+        show_policies(call, wallet)
         return
     active = active_policy(datadir, wallet)
     call.output.talk(f"policy {active.digest}, version {active.version}")

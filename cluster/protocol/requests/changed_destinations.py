@@ -100,6 +100,10 @@ class ChangedDestinations:
                 to = f"descriptor {one_line(written)}, {item.indexes}" if item.descriptor else written
                 yield DestinationShown(to, item.change, gained, lost, self._names.get(written.lower()))
 
+    def without_keywords(self) -> Iterator[DestinationShown]:
+        """Yield the destinations other than `own`, `anyone` and the like."""
+        return (destination for destination in self if destination.to not in _KEYWORDS.values())
+
     def first(self, max_chars: int) -> list[DestinationShown]:
         """Return as many destinations, from the first on, as fit in about `max_chars` characters."""
         fitting = []

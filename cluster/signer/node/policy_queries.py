@@ -54,4 +54,4 @@ class PolicyQueryHandler:
         record = self._judge.profiles.in_force(wallet_id) if wallet_id in self._wallets else None
         if record is None:
             return ActivePolicy("no-policy")
-        return ActivePolicy("shown", record.version, record.at_ms, record.text, record.base)
+        return ActivePolicy("shown", record.version, record.policy_ms, record.text, record.base)

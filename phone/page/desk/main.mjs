@@ -13,6 +13,7 @@ import { history } from "./history.mjs";
 import { Link } from "./link.mjs";
 import { drawNavigation, waitForAction } from "./navigation.mjs";
 import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
+import { nodeRules } from "./node-rules.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
 import { payees } from "./payees.mjs";
@@ -140,7 +141,7 @@ const app = new DeskApp({
   views: {
     ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS,
     batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees, requests,
-    "new-payee": newPayee, "check-payee": checkPayee, "payee-proposed": payeeProposed,
+    "new-payee": newPayee, "check-payee": checkPayee, "payee-proposed": payeeProposed, "node-rules": nodeRules,
   },
 });
 addEventListener("hashchange", () => location.reload()); // a new link differs only in its fragment

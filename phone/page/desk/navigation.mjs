@@ -15,6 +15,7 @@ const PATHS = {
   channels: "M13 3L5 14h6l-1 7 9-11h-6z",
   members: "M9 5a3.2 3.2 0 100 6.4A3.2 3.2 0 009 5zM3 20a6 5.5 0 0112 0M16 5.3a3.2 3.2 0 010 5.8M18 15a6 5.5 0 013 5",
   limits: "M4 18a9 9 0 1116 0M12 15l4-6",
+  rules: "M12 3l7 3v6c0 4-3 7-7 9-4-2-7-5-7-9V6zM9 12l2 2 4-4",
   freeze: "M12 3v18M4.2 7.5l15.6 9M4.2 16.5l15.6-9",
   settings: "M4 7h9M17 7h3M4 17h3M11 17h9M15 5a2 2 0 100 4 2 2 0 000-4zM9 15a2 2 0 100 4 2 2 0 000-4z",
   lock: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 017 0v3",
@@ -33,6 +34,7 @@ function places(app) {
     hasChannels() && ["channels", "channels"],
     ["members", "members"],
     wallet && role === "node" && ["limits", "limits"],
+    wallet && role === "person" && ["rules", "node-rules"],
     wallet && role !== "viewer" && ["freeze", "safety"],
     ["settings", "settings"],
   ].filter(Boolean);

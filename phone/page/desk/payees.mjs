@@ -4,6 +4,7 @@ import { t } from "../text.mjs";
 import { standing } from "../views/payee-proposal.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
+import { nodePolicies, policyPayeesCard } from "./node-rules.mjs";
 import { table } from "./table.mjs";
 
 const TONES = { listed: "good", blocked: "bad", "": "off" };
@@ -72,15 +73,17 @@ export async function payees(app) {
   const shown = found.payees.filter(matches).sort((one, other) => !one.name - !other.name || one.name.localeCompare(other.name));
   const empty = found.payees.length ? "desk.payees.no-match" : found.is_known ? "desk.payees.none" : fault ? "desk.payees.unknown" : "desk.payees.loading";
   const open = proposals(app);
+  const policies = app.state.role === "person" && nodePolicies(app);
   const search = ({ target }) => { query = target.value.trim(); app.refresh(); };
   return {
     title: t("desk.nav.payees"),
     body: [
       fault && notice("warn", found.is_known && [t("desk.payees.old", { first: firstDevice() }), " "], fault),
       proposalsCard(app, open.proposals),
-      (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
+      (found.payees.length > 8 || policies.found?.payees?.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
+      policies && policyPayeesCard(policies, matches),
       whoAdds(app, open),
       whoSends(app),
     ],

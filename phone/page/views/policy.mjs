@@ -50,20 +50,25 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
 
 const DEFAULT = " (by default)";
 
-export async function policy(app, { wallet }) {
-  const found = await app.ask({ do: "policy-words", wallet });
-  const { changes } = await app.ask({ do: "changes" }), parts = new Map(), defaults = [];
-  for (const { part, text } of found.sentences) {
+export function ruleParts(sentences) {
+  const parts = new Map(), defaults = [];
+  for (const { part, text } of sentences) {
     if (text.endsWith(DEFAULT)) defaults.push(technical(text.slice(0, -DEFAULT.length)));
     else parts.set(part, [...(parts.get(part) ?? []), technical(text)]);
   }
+  return [...[...parts].map(([part, all]) => folded(partTitle(part), bullets(all))), defaults.length > 0 && folded(t("rules.defaults"), bullets(defaults))];
+}
+
+export async function policy(app, { wallet }) {
+  const found = await app.ask({ do: "policy-words", wallet });
+  const { changes } = await app.ask({ do: "changes" });
   return {
     title: t("rules.title"),
     lead: t("rules.lead"),
     back: app.back,
     body: [
       waitingChanges(app, changes, wallet),
-      card([...parts].map(([part, all]) => folded(partTitle(part), bullets(all))), defaults.length > 0 && folded(t("rules.defaults"), bullets(defaults))),
+      card(ruleParts(found.sentences)),
       details(facts([
         [t("rules.version"), t("rules.version.since", { version: found.version, day: day(found.since_ms) })],
         [t("rules.fingerprint"), el("code", {}, short(found.digest))],

@@ -6,6 +6,7 @@ from profiles.shipped import texts
 from worlds.evil import EvilCoordinator, resigned
 from worlds.members import MemberWorld
 from worlds.older_release import run_older
+from worlds.treasurers import Connection
 
 from assent._client.approver.policies import read_policies
 from cluster.errors import ClusterError
@@ -39,23 +40,6 @@ class Firm(MemberWorld):
         signer = MessageSigner(self.seats[who].identity, self.roster.cluster_id, bytes(16))
         ids = {"wallet_id": self.wallet.wallet_id} | ids
         return signer.send(kind, self.key("coord"), body, expires_at_ms=self.now.wall_ms + life_ms, **ids)
-
-
-class Connection:
-    def __init__(self, world, who):
-        self.world, self.who, self.person = world, who, world.person(who)
-
-    def send(self, step):
-        self.world.perform(self.who, step)
-
-    def wait(self, until, timeout_s):
-        return self.world.run(until, ms=int(timeout_s * 1000))
-
-    def rounds(self, until):
-        yield
-        for name in self.world.coordinator_names[1:]:
-            self.send(self.person.use_coordinator(self.world.key(name), self.world.now, self.world.entropy()))
-            yield
 
 
 def missing(result):

@@ -121,6 +121,7 @@ class Stage:
         self.sign_with_an_outsider()
         self.change_policies()
         self.propose_a_payee()
+        self.read_policies(wallet)
         self.start_trial(wallet)
         self.export()
         self.list_and_close(wallet)
@@ -131,6 +132,12 @@ class Stage:
         self.message_signer = MessageSigner(
             self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
         )
+
+    def read_policies(self, wallet: Wallet) -> None:
+        world = self.world
+        search, step = world.person("ann").look_at_policies(wallet, world.now, world.entropy())
+        world.perform("ann", step)
+        assert world.run(lambda: bool(search.answers))
 
     def pass_a_rejection(self, wallet: Wallet) -> None:
         """Have a rejection reach the nodes only by being passed on."""

@@ -1,0 +1,60 @@
+"""Lists the destinations that the nodes' policies name, with the rules and lists that name each."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from assent._client.approver.policies import NodePolicies
+from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from policy.profile.profile import Profile
+
+__all__ = ["NamedProfile", "PayeeUse", "PolicyPayee", "policy_payees", "readable_profiles"]
+
+
+class NamedProfile(NamedTuple):
+    """A node's policy. `text` includes that of the base."""
+
+    node: str
+    profile: Profile
+    text: str
+
+
+class PayeeUse(Struct, frozen=True):
+    """The rules and lists that name a destination at `nodes`. `name` is their comment beside it, or ""."""
+
+    nodes: tuple[str, ...]
+    name: str
+    rules: tuple[str, ...]
+
+
+class PolicyPayee(Struct, frozen=True):
+    """An address, a Lightning node, a descriptor or a payee file. A deny rule may be what names it."""
+
+    to: str
+    uses: tuple[PayeeUse, ...]
+
+
+def readable_profiles(shown: NodePolicies) -> list[NamedProfile]:
+    """Return the policies that this release can parse."""
+    return [
+        NamedProfile(policy.node, profile, f"{policy.text}\n{policy.base or ''}")
+        for policy in shown.policies
+        if (profile := policy.profile) is not None
+    ]
+
+
+def policy_payees(profiles: Iterable[NamedProfile]) -> list[PolicyPayee]:
+    """Return each destination once. Nodes share an entry of `uses` only if they name it in the same way."""
+    by_payee = defaultdict[str, dict[tuple[str, tuple[str, ...]], list[str]]](dict)
+    for node, profile, text in profiles:
+        for payee in ChangedDestinations(None, profile, new_text=text).without_keywords():
+            use = (payee.unverified_name or "", tuple(payee.now_in))
+            by_payee[payee.to].setdefault(use, []).append(node)
+    return [
+        PolicyPayee(to, tuple(PayeeUse(tuple(nodes), *use) for use, nodes in uses.items()))
+        for to, uses in by_payee.items()
+    ]
