@@ -10,11 +10,11 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.protocol.roster.roster import ClientEntry, Roster
+from cluster.protocol.roster.serving_client import clients_called, paired_client
 
 __all__ = [
     "client_device",
     "first_client",
-    "no_service_text",
     "reject_node",
     "reject_viewer",
     "roster_of_node",
@@ -58,33 +58,26 @@ def client_device(datadir: DataDir) -> str:
 
     If the roster in the node's `datadir` cannot be read, return "the device that has the wallet's client".
     """
+    from assent._client.chosen_client import chosen_client  # imported late: only an error needs it
+
     try:
         roster = roster_of_node(datadir)
+        chosen = chosen_client(datadir)
     except ClusterError:
         return _UNNAMED
     # Pairing names a client after the node whose device it shares.
     devices = {f"{node.name[:24]}-client": node.name for node in roster.nodes}
-    first = first_client(roster)  # the other computers' clients are unused until their owners enable them
-    clients = [client for client in roster.clients if first in {None, client} or client.name not in devices]
+    paired = paired_client(roster)  # the other computers' clients are unused until their owners enable them
+    if chosen:
+        return devices.get(chosen, chosen)
+    clients = [c for c in roster.clients if paired is None or c.name == paired.name or c.name not in devices]
     return " or ".join(devices.get(client.name, client.name) for client in clients) or _UNNAMED
 
 
 def first_client(roster: Roster) -> ClientEntry | None:
-    """Return the client of the device that ran `assent start`, or None if the roster has no such client."""
-    # Pairing names a client and a coordinator after the node whose device they share.
-    host = roster.coordinators[0].name.removesuffix("-coordinator")
-    return next((client for client in roster.clients if client.name == f"{host}-client"), None)
-
-
-def no_service_text(roster: Roster, otherwise: str) -> str:
-    """Say why a coordinator reaches no wallet service. Return `otherwise` if a first device hosts both."""
-    if first_client(roster) is not None:
-        return otherwise
-    clients = " or ".join(client.name for client in roster.clients) or _UNNAMED
-    return (
-        "this device can ask only a wallet service on the coordinator's device, and none runs there; "
-        f"read the balance, history and payments on {clients}"
-    )
+    """Return the client of the device that ran `assent start` or its successor, or None if the roster has neither."""
+    paired = paired_client(roster)
+    return None if paired is None else next(iter(clients_called(roster, paired.name)), None)
 
 
 def roster_of_node(datadir: DataDir) -> Roster:

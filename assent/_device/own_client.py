@@ -40,7 +40,9 @@ from cluster.protocol.wallets.backup import made_ms_in
 
 __all__ = ["enable_client", "wallet_records"]
 
-_SILENT = frozenset({"coordinator-unreachable", "service-not-running"})
+_SILENT = frozenset(
+    {"coordinator-unreachable", "service-not-running", "malformed-reply", "no-serving-client"}
+)
 
 
 def enable_client(

@@ -10,6 +10,7 @@ from assent._device.own_client import enable_client
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.prompts import confirmed_by_user
+from assent.cli.serving_client import allow, use
 from assent.events import Level
 
 __all__ = ["client"]
@@ -21,7 +22,7 @@ _WARNING = (
 )
 
 
-@click.group()
+@click.group(commands=[use, allow])
 def client() -> None:
     """Use this computer's own client."""
 
@@ -50,4 +51,8 @@ def enable(call: Call, *, yes: bool, kdf_memory: int | None) -> None:
     name = enable_client(datadir, confirm, lambda: call.open_seed(datadir), kdf_cost(kdf_memory))
     call.output.talk("to start its wallet service, run `assent stop` and `assent run --background`")
     call.output.talk(RESUME_ADVICE)
+    call.output.talk(
+        f"Other devices read through it after `assent client use {name}` there, "
+        "and pay after `assent client allow payments` here."
+    )
     call.output.give({"client": name}, f"this computer pays as {name}")

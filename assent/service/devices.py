@@ -1,36 +1,48 @@
-"""Answers the requests of phones and of other nodes' owners, which the coordinator passes to the control socket."""
+"""Answers the requests of phones and of other nodes' owners, which a coordinator passes on."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from hashlib import sha256
 from threading import Lock
 
+from assent._client.device_access import device_access
 from assent._client.members.boards import barred_parties
 from assent.events import Progress
 from assent.phone.channels import abilities_shown
 from assent.phone.instructions import is_cancellation
 from assent.phone.lightning import InvoiceQuestion, answer_dashboard
+from assent.phone.reports import failed
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.invoice_payloads import QuoteSource
-from cluster.protocol.requests.phone_requests import Wish, read_phone_request
+from cluster.protocol.requests.phone_requests import (
+    Wish,
+    addressee_of,
+    needs_owner,
+    only_reads,
+    read_phone_request,
+    write_result,
+)
 from cluster.protocol.requests.wallet_payloads import DraftTransfer
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
+
+_KEPT_ANSWERS = 8
+"""How many answers are kept for the copies of a request that arrive through other coordinators."""
 
 
 class DeviceRequests:
@@ -49,6 +61,8 @@ class DeviceRequests:
         self._progress, self._datadir, self._keys = progress, datadir, keys
         self._threads = defaultdict[bytes, TaskThread](partial(TaskThread, "devices"))
         self._opening = Lock()
+        self._tables = Lock()
+        self._answers: dict[bytes, bytes] = {}
         self._service: PhoneWalletService | None = None
         self._waiting: dict[Deferred, Future[bytes]] = {}
 
@@ -78,7 +92,12 @@ class DeviceRequests:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
-        return self._queue(lambda: self._opened_service().answer(message), self._thread_of(request))
+        return self._queue(partial(self._answer_once, message, is_local=True), self._thread_of(request))
+
+    def submit(self, message: bytes) -> Future[bytes]:
+        """Queue a device's request that came from a coordinator on another machine. Any thread may call this."""
+        thread = self._thread_of({"errand": message.hex()})
+        return self._submit(partial(self._answer_once, message, is_local=False), thread)
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -108,8 +127,45 @@ class DeviceRequests:
 
     def _queue(self, task: Callable[[], bytes], thread: bytes = b"") -> Deferred:
         reply = Deferred()
-        self._waiting[reply] = self._threads[thread].submit(lambda: self._answer(task))
+        self._waiting[reply] = self._submit(task, thread)
         return reply
+
+    def _submit(self, task: Callable[[], bytes], thread: bytes) -> Future[bytes]:
+        with self._tables:
+            return self._threads[thread].submit(lambda: self._answer(task))
+
+    def _answer_once(self, message: bytes, *, is_local: bool) -> bytes:
+        service, digest = self._opened_service(), sha256(message).digest()
+        client = service.roster.client(self._keys.identity().public)
+        addressee = addressee_of(message, service.roster)
+        # In a roster of several clients, an older device names none and means the one beside its coordinator.
+        if client is None or not (addressee == client.name or (is_local and not addressee)):
+            raise StateError(
+                "the request is meant for the wallet service of another client", code="not-running"
+            )
+        answer = self._answers.get(digest) or self._answer_if_allowed(service, message, client.name)
+        with self._tables:
+            self._answers = dict([*self._answers.items(), (digest, answer)][-_KEPT_ANSWERS:])
+        return answer
+
+    def _answer_if_allowed(self, service: PhoneWalletService, message: bytes, client: str) -> bytes:
+        sender, request = read_phone_request(message, service.roster)
+        if only_reads(request.wish):
+            return service.answer(message)
+        with opened(self._datadir, "client") as party:
+            may_act, payers = device_access(party)
+        service.payers = payers
+        device = service.roster.name_of(sender)
+        refusal = Refused(
+            f"{client} lets {device} only read the wallet; use its own computer, or have its owner run "
+            "`assent client allow payments` there",
+            code="reads-only",
+        )
+        if needs_owner(request.wish) and not (may_act and (payers is None or device in payers)):
+            raise refusal  # unsigned, since this may be the replay of a confirmation that was allowed
+        if not may_act:
+            return write_result(failed(refusal), message, self._keys.identity())
+        return service.answer(message)
 
     def _answer(self, task: Callable[[], bytes]) -> bytes:
         try:
@@ -127,9 +183,9 @@ class DeviceRequests:
             if self._service is None:
                 with opened(self._datadir, "client") as party:
                     roster = party.need_roster()
-                payers, barred = _payers(self._datadir), partial(barred_parties, self._datadir)
+                barred = partial(barred_parties, self._datadir)
                 self._service = PhoneWalletService(
-                    self._progress, self._datadir, self._keys, roster, payers, barred
+                    self._progress, self._datadir, self._keys, roster, barred=barred
                 )
             elif (newest := self._roster()) is not None and newest.epoch >= self._service.roster.epoch:
                 self._service.roster = newest
@@ -140,12 +196,3 @@ def _asks_payee(wish: Wish) -> bool:
     if isinstance(wish, DraftTransfer):
         return len(wish.payees) == 1 and names_source(wish.payees[0].to)
     return isinstance(wish, QuoteSource)
-
-
-def _payers(client: DataDir) -> Collection[str] | None:
-    """Return the nodes that may pay according to the gateway on the client's device, or None if all may."""
-    coordinator = client.beside("coordinator")  # on a device that replaced a coordinator and a client
-    if not coordinator.config_file.exists():
-        coordinator = DataDir(client.root.parent, client.network).beside("coordinator")
-    gateway = read_config(coordinator).door if coordinator.config_file.exists() else None
-    return None if gateway is None else gateway.payers

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from assent._client.file_watch import FileWatch, wake_log_watches
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
+from assent.service.call_listener import CallListener
 from assent.service.changes import LogWatch
 from assent.service.completing import start_completing
 from assent.service.devices import DeviceRequests
@@ -89,6 +90,7 @@ def serve(
         with (
             closing(ControlServer(datadir.control_socket, answer)) as server,
             closing(parts),
+            closing(CallListener(progress, datadir, keys, wallets.roster, devices.submit)),
             closing(_Sleeper(datadir, server)) as sleeper,
         ):
             on_ready()

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from typing import TypeVar
 
 from msgspec import to_builtins
@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from assent._calls import UnlockedKeys
 from assent._client.approver import approver
+from assent._client.approver.calling import await_answer, start_call
 from assent._client.approver.policies import NodePolicies, read_policies
-from assent._client.client_device import no_service_text
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
 from assent._device.members.voters import ApproverVoter
@@ -43,11 +43,8 @@ from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.protocol.records.log import Record
 from cluster.protocol.requests.phone_requests import (
-    PhoneRequest,
     Result,
     Wish,
-    open_result,
-    write_phone_request,
 )
 from cluster.protocol.roster.roster import match_words
 from cluster.protocol.wallets.wallet import Wallet
@@ -67,8 +64,6 @@ _LIST_S = 6.0
 
 _GREETING_S = 5.0
 _ANSWER_S = 60.0
-
-_RELAY_ERRORS = {"no-service": "service-not-running", "unreadable": "upgrade-needed"}
 
 
 class Treasurer:
@@ -257,12 +252,9 @@ class _Link:
         return called(name, self.person.wallets.values())
 
     def start_call(self, name: str, wish: Wish) -> ServiceCall:
-        request = PhoneRequest(self.wallet(name).wallet_id, os.urandom(16), wish)
+        wallet_id = self.wallet(name).wallet_id
         self._await_relay()
-        signed = write_phone_request(request, self._keys.identity(), self.person.roster)
-        call, step = self.person.call_service(signed, now(), os.urandom(32))
-        self.connection.send(step)
-        return call
+        return start_call(self.connection, wallet_id, wish)
 
     def _await_relay(self) -> None:
         """Wait for a coordinator's greeting, which says whether it relays requests. Raise PeerError if none does."""
@@ -276,17 +268,7 @@ class _Link:
 
     def answer_to(self, call: ServiceCall) -> tuple[bytes, Result] | None:
         """Wait a moment, and return the verified answer if it has come. Raise PeerError if none will."""
-        self.connection.wait(lambda: call.is_over, 0.2)
-        for reply in call.replies.values():
-            with suppress(PeerError):
-                return open_result(reply.answer, call.request, self.person.roster)
-        if not call.is_over:
-            return None
-        state = next(iter(call.replies.values())).state
-        text = "the wallet service does not answer"
-        if state == "no-service":
-            text = no_service_text(self.person.roster, text)
-        raise PeerError(text, code=_RELAY_ERRORS.get(state, "service-busy"))
+        return await_answer(self.connection, call, 0.2)
 
     def _look(self) -> None:
         """Fetch the open requests and proposals from each coordinator, unless that was just done."""

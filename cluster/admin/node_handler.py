@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cluster.admin import member_requests, replies, requests
 from cluster.admin.facts import address_window, all_called, called
@@ -46,6 +46,9 @@ from cluster.signer.node.owner_commands import (
 from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
 
+if TYPE_CHECKING:
+    from cluster.admin.wallet_relay import NodeCalls
+
 __all__ = ["NodeHandler", "proof_of"]
 
 _UNKNOWN = "the running node does not support this command; if you upgraded Assent, restart the node"
@@ -65,6 +68,7 @@ class NodeHandler(VerbTable):
         """Create the handler. `records` yields the stored records. `sessions` tracks unlocked terminals."""
         self._node = node
         self._judge = judge
+        self._calls: NodeCalls | None = None
         self._challenges = Challenges(node.me)
         self._sessions = sessions or Sessions(node.me)
         self._view = NodeQueries(node, roster_exact, judge, records)
@@ -142,9 +146,10 @@ class NodeHandler(VerbTable):
     ) -> Result:
         from cluster.admin import wallet_relay
 
+        self._calls = self._calls or wallet_relay.NodeCalls(self._node)
         if isinstance(call, requests.GetWalletCall):
-            return wallet_relay.poll_call(self._node, call), None
-        return wallet_relay.start_call(self._node, call, now, entropy)
+            return self._calls.poll(call, now, entropy)
+        return self._calls.start(call, now, entropy)
 
     def _members(self, request: requests.Request[Any], now: Now, entropy: bytes) -> Result:
         from cluster.admin.member_verbs import answer_request  # imported late, like the relay above

@@ -34,6 +34,7 @@ from cluster.coordinator.relays import (
     HeadForwarder,
     SwapForwarder,
 )
+from cluster.coordinator.remote_services import RemoteServices
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
@@ -81,6 +82,9 @@ _HELD_KINDS = [kind for kind in Kind if Kind.HELD_LIST <= kind <= Kind.HELD_FINA
 _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT)
 _SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW)
 
+_SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
+"""A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""
+
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
 
@@ -118,6 +122,7 @@ class Coordinator:
         self.running_freezes = FreezeKeeper(roster, self.members)
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
+        self.remote_services = RemoteServices()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
         self.rejections = RejectionKeeper(roster, self.keygen.wallets, self.signing.look_again)
         self.signing.choice.is_uninformed = self.rejections.is_uninformed
@@ -348,6 +353,13 @@ class Coordinator:
                 "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
+        if opened.header.kind in _SERVICE_KINDS:
+            self.remote_services.receive(opened, turn)
+        else:
+            self._receive_verified(opened, role, turn)
+
+    def _receive_verified(self, opened: Message, role: str, turn: Turn) -> None:
+        sender = opened.header.sender
         self._admit(opened, turn)
         if (
             opened.header.kind not in {Kind.HELLO, Kind.ACTIVITY_QUERY}  # neither is relayed

@@ -79,7 +79,7 @@ REQUEST_LIFE_MS = 24 * 3_600_000
 
 _REPLY_KINDS = frozenset({
     Kind.STATUS, Kind.BUSY, Kind.FINAL, Kind.PARTLY_SIGNED, Kind.KEYGEN_FINAL, Kind.DRILL_FINAL, Kind.OPEN_LIST,
-    Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY, Kind.WALLET_RELAY_REPLY,
+    Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY, Kind.WALLET_RELAY_REPLY, Kind.SERVICE_RELAY,
 })  # fmt: skip
 """The replies that name what they answer by their request id. Every process of a client receives all of them."""
 

@@ -225,9 +225,10 @@ class Person(Device):
         return self.policy_search, self._end(turn)
 
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
-        """Send a signed request to the wallet service beside each of the `relays`. The call collects the replies."""
+        """Send a signed request to the wallet service through every coordinator. The call collects the replies."""
         turn = self._turn(now, entropy)
-        call = ServiceCall(turn.random(), request, self.relays)
+        coordinators = tuple(key for key in self._turning.all if not self._greetings.is_too_old(key))
+        call = ServiceCall(turn.random(), request, coordinators)
         self._calls = dict([*self._calls.items(), (call.question, call)][-MAX_CALLS:])
         call.ask(turn)
         return call, self._end(turn)

@@ -1,4 +1,4 @@
-"""A client's, viewer's or approver's request to the wallet service beside a coordinator."""
+"""A client's, viewer's or approver's request to the wallet service, through every coordinator."""
 
 from __future__ import annotations
 

@@ -6,7 +6,6 @@ import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,7 +30,8 @@ from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
 from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party
-from cluster.process.service_calls import ServiceCalls, call_service
+from cluster.process.service_calls import ServiceCalls
+from cluster.process.service_router import ServiceRouter
 from cluster.process.serving import (
     Assembled,
     Ready,
@@ -102,8 +102,11 @@ class _CoordinatorProcess:
         archive = stack.enter_context(closing(Archive(party.store)))
         coordinator = self._coordinator(archive)
         endpoint = stack.enter_context(closing(self._endpoint()))
+        calls, router = _service_calls(party, coordinator, stack)
         services = (
-            None if self._beside is None else stack.enter_context(self._beside(self._relay.answer_phone))
+            None
+            if self._beside is None
+            else stack.enter_context(self._beside(self._relay.answer_phone, router.call))
         )
         gateway = None if services is None else services.phones
         links: Links = RelayingLinks(endpoint, coordinator.board, self._relay)
@@ -111,7 +114,7 @@ class _CoordinatorProcess:
         oracles = _standalone_oracles(party, coordinator, stack)
         looks = [] if services is None else [notifying(coordinator, services)]
         looks.append(reach_watch(coordinator, self._reports.reach))
-        driver = self._driver(coordinator, archive, links, oracles, looks, stack)
+        driver = self._driver(coordinator, archive, links, calls, oracles, looks, stack)
 
         def counters() -> dict[str, object]:
             traffic = {name: getattr(endpoint.counters, name) for name in endpoint.counters.__slots__}
@@ -158,6 +161,7 @@ class _CoordinatorProcess:
         coordinator: Coordinator,
         archive: Archive,
         links: Links,
+        calls: ServiceCalls,
         oracles: OracleLinks | None,
         looks: Sequence[Callable[[], None]],
         stack: ExitStack,
@@ -165,7 +169,6 @@ class _CoordinatorProcess:
         """Start the threads and the connections to Lightning peers, and return the event loop that serves them."""
         party, on_notice = self._party, self._reports.notice
         memory = CommitPipeline(party.store, self._reports.record)
-        calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
         prover = stack.enter_context(closing(ProverThread(coordinator, party.datadir, calls.wake)))
         channels = stack.enter_context(
             closing(ChannelHost(coordinator, party, self._keys, calls.wake, on_notice))
@@ -204,6 +207,17 @@ class _CoordinatorProcess:
         if oracles is None:
             driver.is_at_rest = lambda: channels.is_at_rest and awaits_nobody(coordinator)
         return driver
+
+
+def _service_calls(
+    party: Party, coordinator: Coordinator, stack: ExitStack
+) -> tuple[ServiceCalls, ServiceRouter]:
+    def call(request: bytes) -> bytes:
+        return router.call(request)
+
+    calls = stack.enter_context(closing(ServiceCalls(coordinator, call)))
+    router: ServiceRouter = ServiceRouter(coordinator, party.datadir, calls.in_loop)
+    return calls, router
 
 
 def _require_features(coordinator: Coordinator) -> None:

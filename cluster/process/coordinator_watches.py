@@ -39,8 +39,10 @@ class PhoneServices:
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
 
 
-OpenPhones = Callable[[Callable[[bytes], bytes | None]], AbstractContextManager[PhoneServices]]
-"""Opens the services for phones. Its argument answers an invited phone's encrypted message (`Relay.answer_phone`)."""
+OpenPhones = Callable[
+    [Callable[[bytes], bytes | None], Callable[[bytes], bytes]], AbstractContextManager[PhoneServices]
+]
+"""Opens the services for phones. Its arguments are `Relay.answer_phone` and `ServiceRouter.call`."""
 
 
 def notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:

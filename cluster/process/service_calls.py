@@ -1,4 +1,4 @@
-"""Passes devices' requests from a running coordinator to the wallet service on the same device."""
+"""Runs a coordinator's calls to wallet services in threads, and brings their outcomes back to its event loop."""
 
 from __future__ import annotations
 
@@ -10,35 +10,14 @@ from queue import SimpleQueue
 from threading import Thread
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.errors import AuthenticationError, ClusterError, StateError, Waiting
-from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import Arrived
-from cluster.process.control_socket import control_call
+from cluster.process.service_replies import reply_of
 from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay, WalletRelayReply
+from cluster.protocol.messages.wallet_relay import WalletRelay, WalletRelayReply
 
-__all__ = ["ServiceCalls", "call_service"]
-
-ANSWER_S = 50
-
-
-def call_service(coordinator: DataDir, request: bytes) -> bytes:
-    """Send a device's signed request to the wallet service beside this coordinator, and return the signed answer."""
-    device = DataDir(coordinator.root.parent, coordinator.network)
-    client = device.beside("client")
-    if not client.path.exists() and device.beside("coordinator").path == coordinator.path:
-        client = device  # a device that replaced a coordinator and a client has no node
-    try:
-        reply = control_call(client.control_socket, {"errand": request.hex()}, ANSWER_S)
-    except StateError:
-        raise StateError(
-            "the wallet service is not running; run `assent run` on the device that ran `assent start`",
-            code="not-running",
-        ) from None
-    except Waiting:
-        raise Waiting("the wallet is still syncing with the chain; try again later", code="syncing") from None
-    return bytes.fromhex(str(reply["answer"]))
+__all__ = ["ServiceCalls"]
 
 
 class ServiceCalls:
@@ -49,7 +28,7 @@ class ServiceCalls:
 
     def __init__(self, coordinator: Coordinator, call: Callable[[bytes], bytes]) -> None:
         self._coordinator, self._call = coordinator, call
-        self._finished = SimpleQueue[tuple[Message, WalletRelayReply]]()
+        self._finished = SimpleQueue[Callable[[Now, bytes], Step]]()
         self._reader, self._writer = socket.socketpair()
         self._reader.setblocking(False)
 
@@ -63,7 +42,12 @@ class ServiceCalls:
         with suppress(BlockingIOError):
             self._reader.recv(4096)
         while not self._finished.empty():
-            do(partial(self._coordinator.answer_wallet_request, *self._finished.get()))
+            do(self._finished.get())
+
+    def in_loop(self, act: Callable[[Turn], None]) -> None:
+        """Have the next `deliver` run `act` at the coordinator. Any thread may call this."""
+        self._finished.put(partial(self._coordinator.visited, act))
+        self.wake()
 
     def wake(self) -> None:
         """Wake the event loop. Any thread may call this."""
@@ -91,20 +75,7 @@ class ServiceCalls:
         assert isinstance(message.body, WalletRelay)
         reply = WalletRelayReply("no-service")
         try:
-            reply = self._reply_to(message.body.request)
+            reply = reply_of(partial(self._call, message.body.request))
         finally:
-            self._finished.put((message, reply))
+            self._finished.put(partial(self._coordinator.answer_wallet_request, message, reply))
             self.wake()
-
-    def _reply_to(self, request: bytes) -> WalletRelayReply:
-        try:
-            answer = self._call(request)
-        except Waiting:
-            return WalletRelayReply("timeout")
-        except AuthenticationError:
-            return WalletRelayReply("unreadable")
-        except ClusterError:
-            return WalletRelayReply("no-service")
-        if len(answer) > MAX_RELAYED_BYTES:
-            return WalletRelayReply("unreadable")
-        return WalletRelayReply("answered", answer)

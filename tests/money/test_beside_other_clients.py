@@ -99,6 +99,7 @@ def test_a_phones_withdrawal_passes_another_devices_question(offices, monkeypatc
     transfer = DraftTransfer((Payee(MINER, 30_000),), rate_kvb=2_000)
     payment = counter(ConfirmDraft(counter(transfer).token)).payment
     monkeypatch.setattr("assent.phone.wallet_service.look_at_other_clients", question)
+    offices.pocket("client", "allow", "payments", *PASS)
     devices = DeviceRequests(lambda _: None, counter.datadir, offices.world.keys["client"], lambda: roster)
 
     def send(wish, who="node1"):

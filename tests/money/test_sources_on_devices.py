@@ -17,6 +17,7 @@ from worlds.btcd import MINER
 from worlds.offers import Issuer, forged, key_of
 from worlds.pairings import raises_code
 
+from assent._client.device_access import allow_devices
 from assent._client.payments.paging import page_of_payments
 from assent.events import ignore
 from assent.phone.lightning import InvoiceQuestion
@@ -25,6 +26,7 @@ from assent.phone.wallet_service import _MAX_RESULT_BYTES
 from assent.service.devices import DeviceRequests
 from cluster.errors import PeerError, UsageError
 from cluster.features.phone.device.typed import Typed
+from cluster.process.party import opened
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.invoice_payloads import (
     QuoteSource,
@@ -224,6 +226,8 @@ def test_a_recovered_first_device_warns_of_what_it_may_have_paid(purse, opens, s
 @pytest.mark.parametrize("way", ["dashboard", "channel", "swap"])
 def test_a_silent_payee_delays_no_cancel_and_no_other_device(purse, server, way):
     cluster, asked, over = purse.cluster, threading.Event(), threading.Event()
+    with opened(purse.datadir, "client") as party:
+        allow_devices(party, (), may_act=True)
     devices = DeviceRequests(ignore, purse.datadir, purse.keys, lambda: cluster.roster)
 
     def signed(wish, node="node0"):

@@ -58,7 +58,7 @@ def test_a_node_is_asked_ever_more_rarely_for_a_relayed_answer(monkeypatch):
     pauses = []
     clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
     monkeypatch.setattr("assent._client.relayed.connection.time", clock)
-    monkeypatch.setattr("assent._client.relayed.connection.client_device", lambda _: "home")
+    monkeypatch.setattr(ServiceConnection, "_failure", lambda _, state: RelayError(state))
     node = SimpleNamespace(datadir=None, wallet_call=lambda _: SimpleNamespace(state="forwarded"))
     with pytest.raises(RelayError):
         ServiceConnection(node, None, None)._answer_to("")

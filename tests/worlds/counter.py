@@ -20,7 +20,13 @@ from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.requests.phone_requests import PhoneRequest, Result, read_result, write_phone_request
+from cluster.protocol.requests.phone_requests import (
+    PhoneRequest,
+    Result,
+    addressed_to,
+    read_result,
+    write_phone_request,
+)
 
 
 class Counter:
@@ -39,6 +45,7 @@ class Counter:
     def question(self, wish, who="node1") -> bytes:
         identity = self.world.seats[who].identity if who else STRANGER
         request = PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish)
+        request = addressed_to(request, "client", self.world.roster)
         return write_phone_request(request, identity, self.world.roster)
 
     def answer(self, question: bytes):

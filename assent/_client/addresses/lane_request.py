@@ -18,7 +18,13 @@ from cluster.protocol.members.lanes import MAX_COUNT, is_first_client
 from cluster.protocol.records.journal import UsedRecord, WalletCreationTime
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LaneRecord
-from cluster.protocol.requests.phone_requests import PhoneRequest, Result, open_result, write_phone_request
+from cluster.protocol.requests.phone_requests import (
+    PhoneRequest,
+    Result,
+    addressed_to,
+    open_result,
+    write_phone_request,
+)
 from cluster.protocol.requests.wallet_payloads import Failed, GetLane, LaneGiven
 
 __all__ = ["LaneMissing", "fetch_lanes"]
@@ -53,7 +59,10 @@ def fetch_lanes(client: ClientSession) -> bool:
 def _ask(client: ClientSession, wallet_id: bytes) -> LaneGiven:
 
     party, request = client.party, PhoneRequest(wallet_id, os.urandom(16), GetLane())
-    signed = write_phone_request(request, client.keys.identity(), party.need_roster())
+    roster = party.need_roster()
+    if roster.first.clients:  # lanes are parts of the first client's
+        request = addressed_to(request, roster.first.clients[0].name, roster)
+    signed = write_phone_request(request, client.keys.identity(), roster)
     with client.line() as connection:
         call, step = connection.client.call_service(signed, now(), os.urandom(32))
         connection.send(step)
@@ -76,6 +85,11 @@ def _answer(party: Party, call: ServiceCall) -> Result | None:
 def _given(party: Party, call: ServiceCall) -> LaneGiven:
 
     answer = _answer(party, call)
+    if isinstance(answer, Failed) and answer.code == "reads-only":
+        raise StateError(
+            "the first client lets other devices only read; see `assent pages addresses`",
+            code="no-address-lane",
+        )
     if isinstance(answer, Failed):
         raise StateError(one_line(answer.text), code="no-address-lane")
     if not isinstance(answer, LaneGiven) or not answer.slot < answer.count <= MAX_COUNT:

@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 
 from assent._client.approver.approver import LOOK_S
-from assent._client.client_device import first_client, no_service_text
+from assent._client.approver.calling import call_service
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.views import info_of
 from cluster.admin.facts import called
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection, now
-from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wish, expect, open_result
+from cluster.protocol.requests.phone_requests import expect
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED, GetPayments, PaymentList
 from policy.profile.wording import shown
 
 __all__ = ["read_payments"]
 
-_GREETING_S = 5.0
 _MAX_NAME_CHARS = 128
 
 
@@ -46,7 +44,7 @@ def read_payments(
     for each in known if name and not wallet else [called(wallet, known)]:
         wish = GetPayments(name, min(most, MAX_LISTED), sync=not name)
         try:
-            said = expect(_call(connection, each.wallet_id, wish), PaymentList)
+            said = expect(call_service(connection, each.wallet_id, wish), PaymentList)
         except UsageError as error:
             if error.code != "unknown-payment":
                 raise
@@ -55,22 +53,3 @@ def read_payments(
             raise PeerError("the first device did not answer with one payment", code="malformed-reply")
         return [info_of(payment) for payment in said.payments], said.trouble
     raise unknown
-
-
-def _call(connection: PersonConnection, wallet_id: bytes, wish: Wish) -> Result:
-    person = connection.person
-    connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
-    text = "the wallet service does not answer; " + (
-        "ask the first device's owner to start it" if first_client(person.roster) else "try again later"
-    )
-    if person.relays:
-        signed = connection.signed_for_service(PhoneRequest(wallet_id, os.urandom(16), wish))
-        call, step = person.call_service(signed, now(), os.urandom(32))
-        connection.send(step)
-        connection.wait(lambda: call.is_over, LOOK_S)
-        for reply in call.replies.values():
-            with suppress(PeerError):
-                return open_result(reply.answer, call.request, person.roster)[1]
-        if {reply.state for reply in call.replies.values()} == {"no-service"}:
-            text = no_service_text(person.roster, text)
-    raise PeerError(text, code="service-not-running")

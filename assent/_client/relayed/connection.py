@@ -1,13 +1,13 @@
-"""Sends requests to the first device's wallet service through this device's running node."""
+"""Sends requests to the wallet service through this device's running node."""
 
 from __future__ import annotations
 
-import os
 import time
 from dataclasses import dataclass
 from typing import Self
 
-from assent._client.client_device import client_device, first_client, no_service_text, roster_of_node
+from assent._client.chosen_client import RelayError, chosen_client, relay_failure, request_for, serving_client
+from assent._client.client_device import first_client, roster_of_node
 from assent._client.pauses import pause_after
 from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
@@ -31,10 +31,6 @@ _LONGEST_POLL_S = 0.5
 _GREETING_POLL_S = 0.25
 
 
-class RelayError(PeerError):
-    """A request got no answer from the wallet service. It may have been carried out nevertheless."""
-
-
 @dataclass(frozen=True, slots=True, repr=False)
 class OwnerProof:
     """What shows the node that its owner asks: a `signer` from the passphrase, or an unlocked terminal's `token`."""
@@ -44,9 +40,11 @@ class OwnerProof:
 
 
 def shares_a_client(datadir: DataDir) -> bool:
-    """Return True if `datadir` is a node's, and was paired with a first device that hosts a client."""
+    """Return True if `datadir` is a node's, and its owner has chosen a client or paired it with a first device."""
     if read_config(datadir).role != "node":
         return False
+    if chosen_client(datadir):
+        return True
     try:
         roster = roster_of_node(datadir)
     except ClusterError:
@@ -87,18 +85,15 @@ class ServiceConnection:
 
     def call(self, wish: Wish, proof: OwnerProof | None = None) -> tuple[bytes, Result]:
         """Send a request, and return the answering client's identity key and its verified answer of any kind."""
-        request, proof = (
-            _encoded(PhoneRequest(self.wallet.wallet_id, os.urandom(16), wish)),
-            proof or OwnerProof(),
-        )
-        started = self._start(request, proof)
+        request = request_for(self.node.datadir, self.roster, self.wallet.wallet_id, wish)
+        started = self._start(_encoded(request), proof or OwnerProof())
         try:
             return open_result(self._answer_to(started.id), bytes.fromhex(started.data), self.roster)
         except ClusterError as error:
             raise RelayError(str(error), code=error.code) from None
 
     def _start(self, request: bytes, proof: OwnerProof) -> WalletCall:
-        """Have the node send a request. A node that has just started must first hear from the coordinator."""
+        """Have the node send a request. A node that has just started must first hear from a coordinator."""
         deadline_s = time.monotonic() + _ACKNOWLEDGE_S
         while True:
             try:
@@ -123,24 +118,7 @@ class ServiceConnection:
         return bytes.fromhex(call.data)
 
     def _failure(self, state: str) -> RelayError:
-        host = client_device(self.node.datadir)
-        match state:
-            case "sent":
-                return RelayError(
-                    f"cannot reach {host}; run `assent run` there", code="coordinator-unreachable"
-                )
-            case "unreadable":
-                return RelayError(
-                    f"{host} does not answer this request; upgrade Assent there, or run the command there",
-                    code="upgrade-needed",
-                )
-            case "no-service":
-                stopped = f"the wallet service on {host} is not running; run `assent run` there"
-                return RelayError(no_service_text(self.roster, stopped), code="service-not-running")
-            case _:
-                return RelayError(
-                    f"the wallet service on {host} is busy or syncing; try again", code="service-busy"
-                )
+        return relay_failure(state, serving_client(self.node.datadir, self.roster), self.roster)
 
 
 def _encoded(request: PhoneRequest) -> bytes:

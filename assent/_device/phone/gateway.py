@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
 from urllib.parse import urlsplit
 
 from assent._device.phone.page_files import page_folder
@@ -20,7 +19,6 @@ from cluster.features.phone.gateway.server import Tls
 from cluster.process.coordinator_watches import PhoneServices
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
-from cluster.process.service_calls import call_service
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.effective import chain_of
 
@@ -56,11 +54,13 @@ def open_phones(
     party: Party,
     trouble: Callable[[str], None],
     relay: Callable[[bytes], bytes | None],
+    call_service: Callable[[bytes], bytes],
 ) -> Iterator[PhoneServices]:
     """Run a coordinator's services for phones while the `with` block runs.
 
     Push notifications always run. The server that phones connect to runs only if `gateway` is given. `trouble`
-    is called with the error text whenever a notification fails. `relay` answers invited phones.
+    is called with the error text whenever a notification fails. `relay` answers invited phones, and
+    `call_service` their requests to the wallet service.
     """
     roster = party.need_roster()
     peers = (*roster.nodes, *roster.clients, *roster.people, *roster.leaving)
@@ -70,13 +70,13 @@ def open_phones(
         if gateway is not None:
             address = gateway_address(gateway, roster.network)
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
-            parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
+            parcels = PhoneBackups(party.datadir.path)
             push.keep_only(names)
             # A phone's parcel may be the only copy of its seed.
             parcels.drop_removed(roster, _possible_signers(party.need_board()))
             links = links_answerer(party.need_board().history, party.part.identity, names)
             phones = stack.enter_context(
-                Phones(address, party.part.identity, names, push, parcels, phone_request, relay, links)
+                Phones(address, party.part.identity, names, push, parcels, call_service, relay, links)
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)

@@ -141,7 +141,7 @@ from cluster.protocol.messages.types import (
     SignedMessage,
     TaskSignatures,
 )
-from cluster.protocol.messages.wallet_relay import WalletRelay, WalletRelayReply
+from cluster.protocol.messages.wallet_relay import ServiceOffer, ServiceRelay, WalletRelay, WalletRelayReply
 
 __all__ = [
     "PROTOCOL_VERSION", "MAX_INPUTS", "MAX_PSBT_BYTES", "MAX_NOTE_CHARS", "MAX_NODES", "MAX_CODES",
@@ -262,6 +262,9 @@ class Kind(IntEnum):
     ACTIVITY = 125
     WALLET_RELAY = 130
     WALLET_RELAY_REPLY = 131
+    SERVICE_OFFER = 132
+    SERVICE_RELAY = 133
+    SERVICE_REPLY = 134
     PAYEE_PROPOSAL = 140
     PAYEE_REPLY = 141
     PAYEE_REPORT = 142
@@ -321,7 +324,7 @@ Body = (
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
-    | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply
+    | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply | ServiceOffer | ServiceRelay
     | SwapsAsk | SwapsRelay | SwapsReply | Members
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool | BundledStatements
     | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
@@ -445,6 +448,9 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
     Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node client person viewer", "nothing", "is rejected"),
     Kind.WALLET_RELAY_REPLY: _rule(WalletRelayReply, _LARGE, "coordinator", "nothing", "is rejected"),
+    Kind.SERVICE_OFFER: _rule(ServiceOffer, 1024, "client", "nothing", "is rejected"),
+    Kind.SERVICE_RELAY: _rule(ServiceRelay, _LARGE, "coordinator", "nothing", "is rejected"),
+    Kind.SERVICE_REPLY: _rule(WalletRelayReply, _LARGE, "client", "what the answer reports", "is rejected"),
     Kind.ORACLE_OFFER: _rule(OracleOffer, 1024, "node", "nothing", "replaces the older one"),
     Kind.COINS_QUERY: _rule(
         CoinsQuery, 168 * 1024, "node coordinator", "nothing", "another answer, rate-limited"

@@ -139,6 +139,9 @@ OPEN_REQUESTS = Field(257, "Hello", "open_requests", bytes)
 
 ADDRESS_OLD_COPY = Field(259, "AddressTaken", "is_old_copy", bool)
 
+CALLED_CLIENT = Field(261, "PhoneRequest", "client", str)
+"""The name of the only client that may answer, if that is not the roster's default."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -169,6 +172,7 @@ FIELDS: tuple[Field[Any], ...] = (
     PENDING_CHANGES,
     OPEN_REQUESTS,
     ADDRESS_OLD_COPY,
+    CALLED_CLIENT,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

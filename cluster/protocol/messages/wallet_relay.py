@@ -1,15 +1,22 @@
-"""The messages that carry a node owner's request to the wallet service on the coordinator's device, and back."""
+"""The messages that carry a device's request through a coordinator to the wallet service, and back."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import Meta
 
 from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.types import Bytes16, Millis
 
 MAX_RELAYED_BYTES = 960 * 1024
 """The size limit of a request to the wallet service, and of its answer."""
+
+SERVICE_REVISION = 10
+"""From this revision on, a coordinator passes calls to a wallet service on another machine."""
+
+OFFER_EVERY_MS = 10_000
 
 _Payload = Annotated[bytes, Meta(max_length=MAX_RELAYED_BYTES)]
 
@@ -27,3 +34,22 @@ class WalletRelayReply(Extensible, frozen=True):
 
     state: RelayState
     answer: _Payload = b""
+
+
+class ServiceOffer(Extensible, frozen=True):
+    """The sender is a wallet service that takes calls. Of two with one key, the one that started later gets them."""
+
+    started_ms: Millis
+
+
+class ServiceRelay(Extensible, frozen=True):
+    """A device's signed request, for the wallet service with the boot id `service`. Other processes ignore it."""
+
+    service: Bytes16
+    request: _Payload
+
+
+def likeliest_failure(replies: Iterable[WalletRelayReply]) -> WalletRelayReply:
+    """Return the reply that best explains why none of one or more coordinators brought a valid answer."""
+    order = ("timeout", "forwarded", "busy", "unreadable", "no-service", "answered")
+    return min(replies, key=lambda reply: order.index(reply.state))

@@ -1,4 +1,4 @@
-"""A client's records of its owner's labels, and of whether programs may use it after it has missed payments."""
+"""A client's records of its owner's labels, and of whether programs and other devices may use it."""
 
 from __future__ import annotations
 
@@ -54,6 +54,17 @@ class PaymentReleased(Body, frozen=True):
     imported: bytes
 
 
+class DevicesAllowed(Body, frozen=True):
+    """Whether devices may do more than read at the wallet service, and the nodes that may pay, or None for all.
+
+    `is_chosen` is True if the owner said so, and False if it follows from the coordinator on the client's device.
+    """
+
+    may_act: bool
+    payers: tuple[str, ...] | None
+    is_chosen: bool
+
+
 OWN_KINDS: dict[str, type[Body]] = {
     "label": LabelRecord,
     "programs-held": ProgramsHeld,
@@ -61,4 +72,5 @@ OWN_KINDS: dict[str, type[Body]] = {
     "client-behind": ClientBehind,
     "missed-spend": MissedSpend,
     "payment-released": PaymentReleased,
+    "devices-allowed": DevicesAllowed,
 }

@@ -1,4 +1,4 @@
-"""Signed requests from a phone or a node's owner to the wallet service, on the device that ran `assent start`.
+"""Signed requests from a phone or a node's owner to the wallet service of one client.
 
 Device and service both sign their messages, so the coordinator between them cannot forge any. Each reply is bound
 to its request. `wallet_payloads` has the requests and their answers.
@@ -14,6 +14,7 @@ from nacl.signing import VerifyKey
 
 from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
 from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.protocol.messages.tails import CALLED_CLIENT, TAIL_REVISION
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import (
@@ -25,6 +26,9 @@ from cluster.protocol.requests.channel_payloads import (
     GetChannels,
 )
 from cluster.protocol.requests.invoice_payloads import (
+    GetChannelPayment,
+    GetInvoice,
+    GetLightning,
     InvoiceResult,
     InvoiceWishWithoutOwner,
     PayQuoted,
@@ -65,6 +69,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Token,
 )
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.serving_client import default_client
 from curve import tagged_hash
 
 MAX_HISTORY = 100
@@ -73,12 +78,20 @@ MAX_HISTORY = 100
 _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
 
 
+_Reading = (
+    GetBooks | GetPrice | GetChannels | GetAbilities | GetOverview | GetPayments | GetStanding
+    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice
+)  # fmt: skip
 _Harmless = (
-    GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels | GetAbilities
-    | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
-    | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms | GetChannelFunds
+    _Reading | DraftBump | QuoteFees | LabelAddress | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
+    | InvoiceWishWithoutOwner
 )  # fmt: skip
 Wish = _Harmless | ConfirmDraft | PayQuoted | PaySource
+
+
+def only_reads(wish: Wish) -> bool:
+    """Return True if a request drafts nothing, hands out nothing and changes nothing."""
+    return isinstance(wish, _Reading)
 
 
 def needs_owner(wish: Wish) -> bool:
@@ -142,6 +155,38 @@ class _Signed(Payload, frozen=True):
     signature: Bytes64
 
 
+def addressed_to(request: PhoneRequest, client: str, roster: Roster) -> PhoneRequest:
+    """Return `request` as one that only the client with this name may answer."""
+    return (
+        request if client == default_client(roster) else CALLED_CLIENT.put(request, client, [TAIL_REVISION])
+    )
+
+
+def addressee_of(question: bytes, roster: Roster) -> str:
+    """Return the name of the client that a signed request is meant for, or "". The signature is not checked.
+
+    Raises AuthenticationError if the request cannot be read, since it could then be meant for any client.
+    """
+    return CALLED_CLIENT.get(_unverified(question)) or default_client(roster)
+
+
+def is_harmless(question: bytes) -> bool:
+    """Return True if a signed request neither starts nor stops a payment. Raises as `addressee_of` does."""
+    return not needs_owner(_unverified(question).wish)
+
+
+def _unverified(question: bytes) -> PhoneRequest:
+    try:
+        return decode(decode(question, _Signed).body, PhoneRequest)
+    except ValueError:
+        raise unknown_device() from None
+
+
+def unknown_device() -> AuthenticationError:
+    """Return the error for a request that cannot be read or verified. Phones recognise it by its text."""
+    return AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
+
+
 def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:
     """Return the signed and encoded request."""
     return _sign(phone_request, identity, _REQUEST_DOMAIN + roster.cluster_id)
@@ -161,7 +206,7 @@ def read_phone_request(data: bytes, roster: Roster) -> tuple[bytes, PhoneRequest
                 return signed.sender, request
     except (ValueError, BadSignatureError):
         pass
-    raise AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
+    raise unknown_device()
 
 
 def write_result(result: Result, question: bytes, identity: Identity) -> bytes:
@@ -174,17 +219,18 @@ def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]
 
     Raises:
         ClusterError: the wallet service's error, as its own class.
-        PeerError: the reply is malformed, of the wrong kind, or not signed by a client in the roster.
+        PeerError: the reply is malformed, of the wrong kind, or not signed by the client that was asked.
     """
     client, result = open_result(data, question, roster)
     return client, expect(result, kind)
 
 
 def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
-    """Verify a reply of any kind, also a failure. Raise PeerError unless a client signed it for this request."""
+    """Verify a reply of any kind, also a failure. Raise PeerError unless the client that was asked signed it."""
     try:
         signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
-        if roster.client(signed.sender):
+        client = roster.client(signed.sender)
+        if client is not None and client.name == addressee_of(question, roster):
             return signed.sender, decode(signed.body, _Answer).result
     except (ValueError, BadSignatureError):
         pass

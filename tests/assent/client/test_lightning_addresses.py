@@ -13,7 +13,7 @@ from worlds.stub_internet import DOMAIN, PUBLIC, mainnet_invoice, stub_internet
 
 from assent._client.lightning import lnurl_fetching
 from cluster.errors import PeerError, UsageError
-from cluster.process.service_calls import ANSWER_S
+from cluster.process.service_router import ANSWER_S
 from cluster.protocol.inputs.lnurl import is_lnurl, read_lnurl
 
 URL, ONION = "https://shop.example/Pay?id=SECRET", "b" * 56 + ".onion"

@@ -51,7 +51,7 @@ def test_only_a_retiring_phone_keeps_its_connection_and_subscription(tmp_path):
     party = party_of(world, tmp_path)
     port = free_port()
     with open_phones(
-        GatewayConfig(f"127.0.0.1:{port}", push_services=SERVICES), party, print, lambda _: None
+        GatewayConfig(f"127.0.0.1:{port}", push_services=SERVICES), party, print, lambda _: None, print
     ):
         assert call("node1").startswith(DONE) and call("new1").startswith(DONE)
         with pytest.raises(ConnectionClosed):
@@ -68,7 +68,9 @@ def test_a_lost_phones_parcel_stays_until_the_shares_without_it_are_final(tmp_pa
     world.wait(15 * DAY_MS)
 
     def kept():
-        with open_phones(GatewayConfig(f"127.0.0.1:{free_port()}"), party_of(world, tmp_path), print, print):
+        with open_phones(
+            GatewayConfig(f"127.0.0.1:{free_port()}"), party_of(world, tmp_path), print, print, print
+        ):
             return {name: parcels.give(ticket) for name, ticket in parcels.tickets().items()}
 
     assert kept() == {"node1.old": b"the only copy of its seed"}

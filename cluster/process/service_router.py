@@ -1,0 +1,107 @@
+"""Finds the wallet service that a device's request is meant for, on this machine or another, and calls it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from functools import partial
+from queue import Empty, SimpleQueue
+
+from cluster.coordinator.coordinator import Coordinator
+from cluster.coordinator.remote_services import RemoteService
+from cluster.errors import ClusterError, StateError, Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.process.clock import system_clock
+from cluster.process.control_socket import control_call
+from cluster.process.party import own_identity_beside
+from cluster.process.service_replies import client_beside
+from cluster.protocol.machine.pacing import transfer_ms
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelayReply
+from cluster.protocol.requests.phone_requests import addressee_of, is_harmless, unknown_device
+from cluster.protocol.roster.serving_client import clients_called
+
+__all__ = ["ServiceRouter"]
+
+ACKNOWLEDGE_S = 5.0
+ANSWER_S = 50
+
+
+class ServiceRouter:
+    """Calls wallet services for a coordinator. `call` blocks, so it runs in the thread of a device's request."""
+
+    def __init__(
+        self, coordinator: Coordinator, datadir: DataDir, in_loop: Callable[[Callable[[Turn], None]], None]
+    ) -> None:
+        """`in_loop` has the coordinator's event loop run a function."""
+        self._roster = coordinator.roster
+        self._remote = coordinator.remote_services
+        self._datadir = datadir
+        self._in_loop = in_loop
+
+    def call(self, request: bytes) -> bytes:
+        """Return the signed answer to a device's signed request. No other client than its addressee receives it."""
+        if len(request) > MAX_RELAYED_BYTES:
+            raise unknown_device()
+        name = addressee_of(request, self._roster)
+        failure: ClusterError = _not_running()
+        for service in self._services(name):
+            try:
+                return service(request)
+            except Waiting:
+                raise Waiting(
+                    "the wallet is still syncing with the chain; try again later", code="syncing"
+                ) from None
+            except StateError:
+                pass
+            except ClusterError as error:
+                failure = error
+            # The service may have stored a payment, which a second one would refuse as an unknown draft.
+            if not is_harmless(request):
+                break
+        raise failure
+
+    def _services(self, name: str) -> Iterator[Callable[[bytes], bytes]]:
+        """Yield the services to try. One that runs elsewhere has taken over, which the local one may not know yet."""
+        local = client_beside(self._datadir)
+        if not name:  # an older device in a roster of several clients names none
+            yield partial(_call_local, local)
+        for client in clients_called(self._roster, name):
+            for service in self._remote.offered(client.identity, system_clock().monotonic_ms):
+                yield partial(self._call_remote, service)
+            if own_identity_beside(local.database) == client.identity:
+                yield partial(_call_local, local)
+
+    def _call_remote(self, service: RemoteService, request: bytes) -> bytes:
+        call_id = os.urandom(32)
+        replies = SimpleQueue[WalletRelayReply]()
+        self._in_loop(partial(self._remote.send, service, call_id, request, replies.put))
+        reply = WalletRelayReply("no-service")
+        try:
+            reply = replies.get(timeout=ACKNOWLEDGE_S + transfer_ms(len(request)) / 1000)
+            if reply.state == "forwarded":
+                reply = replies.get(timeout=ANSWER_S)
+        except Empty:
+            self._in_loop(lambda turn: self._remote.give_up(call_id))
+        match reply.state:
+            case "answered":
+                return reply.answer
+            case "unreadable":
+                raise unknown_device()
+            case "no-service":
+                raise _not_running()
+            case _:
+                raise Waiting("the wallet service is busy; try again", code="syncing")
+
+
+def _call_local(client: DataDir, request: bytes) -> bytes:
+    reply = control_call(client.control_socket, {"errand": request.hex()}, ANSWER_S)
+    return bytes.fromhex(str(reply["answer"]))
+
+
+def _not_running() -> StateError:
+    return StateError(
+        "the wallet service is not running; run `assent run` on its computer, "
+        "or `assent client take-over` on a standby",
+        code="not-running",
+    )
