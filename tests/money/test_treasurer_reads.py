@@ -49,7 +49,7 @@ def ann(counter, monkeypatch, capsys):
     monkeypatch.setattr(f"{package}.approver.approver_connection", lambda *_: connected)
     for module in ("reading", "policies", "service"):
         monkeypatch.setattr(f"{package}.{module}.now", lambda: world.now)
-    for name in ("reading.call_service", "service._call"):
+    for name in ("reading.call_service", "service.call_service"):
         monkeypatch.setattr(f"{package}.{name}", lambda connection, wallet_id, wish: counter(wish, "ann"))
 
     def command(*words, fails=0, as_json=True):

@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass
 
 from assent._client.approver.approver import LOOK_S
-from assent._client.approver.service import _call as call_service
+from assent._client.approver.calling import call_service
 from cluster.admin.facts import called
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection, now
