@@ -35,7 +35,7 @@ _SETTINGS = {
 
 _URL = re.compile(r"postgres(?:ql)?://(?:([^@/?]*)@)?([^@/?]*)(?:/([^@?]*))?(?:\?(.*))?")
 _HOST = re.compile(r"(?:\[([^\]]+)\]|([^:\[\]]*))(?::([0-9]{1,5}))?")
-_PASSWORD = re.compile(r"://[^@]*:.*@|password\s*=", re.IGNORECASE)
+_PASSWORD = re.compile(r"://.*:.*@|password\s*=", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
