@@ -1,5 +1,6 @@
 # An enterprise 3-of-5 on one host: five nodes, a coordinator, and a client's wallet service with the HTTP API.
 # Run ./compose-setup once, and then `docker compose up --detach --wait`: docs/guides/run-with-compose.md.
+# compose.store.yaml adds PostgreSQL as a state store.
 #
 # No container engine has run this file. Its commands, set-up and health checks are tested as plain processes.
 # Five containers on one host are one machine to a thief: whoever controls the host has every share and passphrase.

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from assent._device.locating import RETIRED, SUCCESSOR
+from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
 from cluster.process.coordinator_watches import OpenPhones
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
@@ -24,7 +26,11 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
     `datadir` is the coordinator's data directory, which is inside the node's. Return "" on success, or else the
     reason why the system cannot sandbox the process.
     """
-    paths = [DataDir(datadir.root.parent, network).path for network in networks]
+    nodes = [DataDir(datadir.root.parent, network) for network in networks]
+    logins = [
+        file for node in nodes for party in (node, node.beside("client")) for file in _store_login(party)
+    ]
+    paths = [node.path for node in nodes]
     paths += [datadir.root.parent / name for name in (SUCCESSOR, RETIRED)]
     if credentials := os.environ.get("CREDENTIALS_DIRECTORY"):
         # Any process of a systemd service can read the passphrase there. Only root can list the directory above.
@@ -32,7 +38,26 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
     if runtime := os.environ.get("XDG_RUNTIME_DIR"):
         paths.append(Path(runtime))  # the tokens of unlocked terminals
     own = datadir.path.resolve()
-    return deny_reading(*(path for path in paths if not own.is_relative_to(path.resolve())))
+    fault = deny_reading(*(path for path in paths if not own.is_relative_to(path.resolve())))
+    # Separately, so that a login in a directory that cannot be listed does not leave the seed readable.
+    return fault or deny_reading(*logins)
+
+
+def _store_login(datadir: DataDir) -> Iterator[Path]:
+    """Yield the secret files with which a party logs in to PostgreSQL."""
+    try:
+        location = read_config(datadir).state_store
+    except ClusterError:
+        return  # there is no such party, or it cannot start
+    if location is None:
+        return
+    from cluster.io.state_store.config import PostgresLocation
+
+    if isinstance(location, PostgresLocation):
+        for file in location.parsed().secret_files:
+            # Hiding a file also hides files that are later replaced above it, which would be /etc/resolv.conf.
+            if not file.resolve().is_relative_to("/etc"):
+                yield file
 
 
 def phone_services(

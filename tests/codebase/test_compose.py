@@ -15,7 +15,7 @@ import subprocess
 import sys
 import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -23,6 +23,8 @@ from pages.typed_commands import found
 from worlds import plain_compose
 from worlds.plain_compose import PlainCompose
 from worlds.ports import free_port
+from worlds.postgres import postgres
+from worlds.state_stores import postgres_client
 from worlds.waiting import eventually
 
 from assent._client.service_config import parse_service_config
@@ -96,6 +98,37 @@ def compose(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PlainCompose:
 
 def run(*words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, input=stdin, capture_output=True, text=True, check=False)
+
+
+def test_the_optional_store_gives_each_member_its_own_login(compose: PlainCompose, monkeypatch) -> None:
+    for name in SERVICES:  # only the store is set up here, so the members exist and `assent` does nothing
+        Path(name, "regtest").mkdir(parents=True)
+        Path(name, "regtest", "public.json").touch()
+    for file in ("coordinator/roster.json", "coordinator/members"):
+        Path(file).touch()
+    Path("assent").symlink_to(shutil.which("true"))
+    monkeypatch.setenv("PATH", f"{Path.cwd()}:{os.environ['PATH']}")
+    monkeypatch.setenv("STORE", "1")
+    done = run("./compose-setup")
+    assert done.returncode == 0, done.stderr
+    overlay = PlainCompose(FILE.with_name("compose.store.yaml"))
+    assert all(Path(secret["file"]).read_text() for secret in overlay.model["secrets"].values())
+    assert "ports" not in overlay.services["store"]
+    with postgres() as server:
+        logins = server.server_file("logins", Path("secrets/store-logins").read_bytes())
+        server.sql(
+            FILE.with_name("store-roles.sql").read_text().replace("/run/secrets/store-logins", str(logins))
+        )
+        address = f"127.0.0.1:{server.port}"
+        for name in (*NODES, "client"):
+            passfile = Path(name, "pgpass").absolute()
+            [line] = passfile.read_text().splitlines()
+            passfile.write_text(line.replace("store:5432", address))
+            with closing(
+                postgres_client(f"postgresql://{name}@{address}/assent?passfile={passfile}")
+            ) as store:
+                store.put_objects([])
+                assert not store.reaches_other_roles()
 
 
 def result(compose: PlainCompose, name: str, line: str, *, passphrase: bool = False, code: int = 0):

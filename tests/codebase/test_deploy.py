@@ -141,7 +141,7 @@ def test_the_container_file_copies_what_is_there_and_runs_as_nobody_in_particula
     assert [words for order, words in orders if order == "USER"] == ["10001:10001"]
     installs = [words for order, words in orders if order == "RUN" and "pip install" in words]
     assert "--only-binary :all: --require-hashes -r requirements.lock" in installs[0]
-    assert installs[1].endswith("--no-index --no-build-isolation '.[http]'")
+    assert installs[1].endswith("--no-index --no-build-isolation '.[http,postgres]'")
     command = next(words for order, words in orders if order == "CMD")
     found_command, rest = found(list(re.findall(r'"([^"]+)"', command)))
     found_command.make_context("assent", rest)

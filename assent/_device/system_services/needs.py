@@ -14,7 +14,7 @@ from assent._device.channels.member_listening import DEFAULT_PORT
 from assent._device.processes.processes import parties_of
 from assent._device.processes.program import program
 from assent._device.renewal.retiring import is_renewing
-from cluster.io.state_store.config import DirectoryLocation, VssLocation
+from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, VssLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend
 from cluster.process.config import Config, read_config
@@ -106,9 +106,19 @@ def _files(config: Config) -> Iterator[Path]:
             yield from filter(None, [backend.password_file])
     if isinstance(config.state_store, VssLocation):
         yield from _folders(config.state_store.token_file, config.state_store.ca_file)
+    if isinstance(config.state_store, PostgresLocation):
+        yield from _postgres_files(config.state_store)
     if config.door:
         yield from _folders(config.door.certificate, config.door.key)
     yield from (Path(word) for word in config.tell[:1] if word.startswith("/"))
+
+
+def _postgres_files(location: PostgresLocation) -> Iterator[Path]:
+    url = location.parsed()
+    yield Path.home() / ".postgresql"  # libpq's default place for certificates
+    yield from (Path(host) for host in url.hosts if host.startswith("/"))
+    for file in (*url.files.values(), *url.secret_files):
+        yield from (file if folder == Path.home() else folder for folder in _folders(file))
 
 
 def _service_files(service: ServiceConfig) -> Iterator[Path]:

@@ -1,4 +1,4 @@
-"""State stores: encrypted backups of a node's records, in a directory or on a Versioned Storage Service server.
+"""State stores: encrypted backups of a node's records, in a directory, on a VSS server or in PostgreSQL.
 
 A store is untrusted, so every reply is verified. Uploads happen in the background: the node sends a message as
 soon as its records are committed locally, without waiting for the store.

@@ -20,7 +20,7 @@ from cluster.errors import ConfigError
 from cluster.io.state_store.config import is_loopback
 from cluster.io.state_store.postgres_errors import StatementFailed, connect_error
 from cluster.io.state_store.postgres_url import PostgresUrl
-from cluster.io.state_store.protocol import StoreUnavailable
+from cluster.io.state_store.protocol import MAX_PAGE, StoreUnavailable
 
 __all__ = ["PostgresConnection", "Row", "settings_of"]
 
@@ -29,6 +29,8 @@ Row = tuple[bytes, ...]
 
 SLOWEST_BYTES_S = 32 * 1024
 """The slowest rate tolerated. A statement's deadline grows with its size."""
+
+MAX_COLUMNS = 4
 
 _DEFAULTS = {
     "connect_timeout": "4",
@@ -156,9 +158,15 @@ class PostgresConnection:
 def _check_files(url: PostgresUrl) -> None:
     for name, path in url.files.items():
         if not os.access(path, os.R_OK):
-            raise ConfigError(f"{path}: cannot read the store's {name}; create it, or correct the URL")
+            raise ConfigError(
+                f"{path}: cannot read the store's {name}; create it, or correct the URL",
+                code="file-unreadable",
+            )
         if name == "passfile" and (not path.is_file() or path.stat().st_mode & 0o077):
-            raise ConfigError(f"{path}: the password file must be a private file; run chmod 600 on it")
+            raise ConfigError(
+                f"{path}: the password file must be a private file; run chmod 600 on it",
+                code="insecure-permissions",
+            )
 
 
 def _connect(settings: dict[str, str], bound_s: float) -> PGconn | None:
@@ -180,6 +188,8 @@ def _is_ready(connection: PGconn, events: int, wait_s: float) -> bool:
 
 
 def _rows(result: PGresult) -> list[Row]:
+    if result.ntuples > MAX_PAGE + 1 or result.nfields > MAX_COLUMNS:
+        raise StatementFailed
     columns = range(result.nfields)
     return [
         tuple(result.get_value(row, column) or b"" for column in columns) for row in range(result.ntuples)

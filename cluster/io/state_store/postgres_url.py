@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote
 
-__all__ = ["EXAMPLE", "FILE_SETTINGS", "PostgresUrl", "parse_url"]
+__all__ = ["PostgresUrl", "parse_url"]
 
 EXAMPLE = "postgresql://USER@HOST/DATABASE"
 
@@ -55,6 +55,14 @@ class PostgresUrl:
         """The files that the URL names, by setting."""
         paths = {name: Path(self.settings.get(name, "")) for name in FILE_SETTINGS}
         return {name: path for name, path in paths.items() if path.is_absolute()}
+
+    @property
+    def secret_files(self) -> tuple[Path, Path]:
+        """The password file and the client's TLS key, which libpq seeks in the home directory unless named."""
+        return (
+            self.files.get("passfile", Path.home() / ".pgpass"),
+            self.files.get("sslkey", Path.home() / ".postgresql" / "postgresql.key"),
+        )
 
 
 def parse_url(url: str) -> PostgresUrl:

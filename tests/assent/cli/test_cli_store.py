@@ -1,4 +1,4 @@
-"""`assent store` and `assent recover --from-store`, run in process against both kinds of state store."""
+"""`assent store` and `assent recover --from-store`, run in process against each kind of state store."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ from pathlib import Path
 
 import pytest
 from worlds.mirrored import WALLET, copied, put_back
+from worlds.postgres import new_role, shared_postgres
 from worlds.state_stores import KINDS
 from worlds.vss_double import vss_double
 
 from assent.cli.commands import run
-from cluster.io.state_store import StateStore, StoreUnavailable
+from cluster.io.state_store import StateStore, StoreLoginRefused, StoreUnavailable
 from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
@@ -111,6 +112,10 @@ def owner(
     if request.param == "directory":
         (home / "store").mkdir()
         yield Owner(str(home / "store"), f"  path: {home / 'store'}\n", capsys)
+        return
+    if request.param == "postgres":
+        url = shared_postgres().login(new_role())
+        yield Owner(url, f'  kind: postgres\n  url: "{url}"\n', capsys)
         return
     with vss_double() as double:
         yield Owner(double.url, f"  kind: vss\n  url: {double.url}\n", capsys)
@@ -346,3 +351,23 @@ def test_no_key_of_the_store_is_the_seeds_own(prepared: Path) -> None:
     keys = unseal_seed(DataDir(prepared / "node", "regtest"), b"correct horse").keys("regtest")
     made = {keys.state_store_key(purpose) for purpose in ("sealing", "naming", "login")}
     assert len(made | {keys.sealing_key()}) == 4
+
+
+@pytest.mark.parametrize("owner", ["postgres"], indirect=True)
+def test_a_node_comes_back_from_postgres_and_its_password_is_nowhere(owner: Owner) -> None:
+    results = [owner.do("store", verb, "--datadir", "node") for verb in ("renew", "check", "show")]
+    results += [recover(owner), owner.do("store", "check", "--datadir", "new")]
+    assert [result.code for result in results] == [0] * 5
+    assert (results[-1].facts["kind"], results[-1].facts["records"]) == ("postgres", MANY + 1)
+    assert records("new") == records()
+    role = read_config(NODE).state_store.parsed().settings["user"]
+    password = shared_postgres().password(role)
+    shared_postgres().sql(f"ALTER ROLE {role} PASSWORD 'another'")
+    results.append(owner.do("store", "check", "--datadir", "node"))
+    owner.where = owner.where.replace("@", f":{password}@")
+    results.append(recover(owner, to="newer"))
+    assert [result.code for result in results[-2:]] == [StoreLoginRefused.exit_code, 2]
+    assert password not in repr(results)
+    assert not [
+        file for file in Path().rglob("*") if file.is_file() and password.encode() in file.read_bytes()
+    ]

@@ -13,8 +13,9 @@ import pytest
 from worlds.damage import altered
 from worlds.evil_http import evil_http
 from worlds.mirrored import SEALER, WRITER, copied, put_back, records, write
+from worlds.postgres import new_role, shared_postgres
 from worlds.slow_link import SlowLink
-from worlds.state_stores import KINDS, vss_client
+from worlds.state_stores import ALL_KINDS, postgres_client, vss_client
 from worlds.vss_double import VssDouble, fields, vss_double
 from worlds.waiting import polls
 
@@ -42,6 +43,7 @@ class Place:
         self.kind = kind
         self.folder = folder
         self.double = double
+        self.url = shared_postgres().login(new_role()) if kind == "postgres" else ""
         self.plugged = True
         (folder / "node").mkdir()
         (folder / "store").mkdir()
@@ -50,15 +52,17 @@ class Place:
     def open(self) -> StateStore:
         if not self.plugged:
             raise StoreUnavailable("unplugged")
+        if self.url:
+            return postgres_client(self.url)
         if self.double is None:
             return DirectoryStore(self.folder / "store", "store")
         return vss_client(self.double.url)
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=ALL_KINDS)
 def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
-    if request.param == "directory":
-        yield Place("directory", tmp_path, None)
+    if request.param != "vss":
+        yield Place(request.param, tmp_path, None)
         return
     with vss_double() as double:
         yield Place("vss", tmp_path, double)

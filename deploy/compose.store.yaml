@@ -1,0 +1,30 @@
+# Adds PostgreSQL to compose.yaml, as a state store for the client and the nodes: docs/guides/run-with-compose.md.
+# No container engine has run this file. Its script for the roles is tested with a real PostgreSQL.
+services:
+  store:
+    image: docker.io/library/postgres:17
+    user: postgres
+    environment:
+      POSTGRES_DB: assent
+      POSTGRES_PASSWORD_FILE: /run/secrets/store-admin
+    volumes:
+      - store:/var/lib/postgresql/data
+      - ./store-roles.sql:/docker-entrypoint-initdb.d/store-roles.sql:ro
+    secrets: [store-admin, store-logins]
+    networks: [cluster]
+    restart: unless-stopped
+    healthcheck:
+      test: [CMD, pg_isready, --host, 127.0.0.1]
+      interval: 10s
+      start_period: 1m
+    read_only: true
+    tmpfs: ["/tmp:size=64m", "/var/run/postgresql:mode=1777"]
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "5"}}
+
+volumes: {store: {}}
+
+secrets:
+  store-admin: {file: secrets/store-admin}
+  store-logins: {file: secrets/store-logins}
