@@ -141,9 +141,13 @@ SECTIONS = {
         "state_store",
         "Where a node keeps an encrypted copy of its record log.",
         {
-            "kind": ("`directory`", "`directory` or `vss`."),
+            "kind": ("`directory`", "`directory`, `vss` or `postgres`."),
             "path": (_REQUIRED, "Directory: its absolute path."),
-            "url": (_REQUIRED, "VSS: the server's URL. `http://` is allowed only for loopback."),
+            "url": (
+                _REQUIRED,
+                "VSS: the server's URL. `http://` is allowed only for loopback. "
+                "PostgreSQL: [libpq's URL](../guides/keep-state-elsewhere.md#use-postgresql), without a password.",
+            ),
             "token_file": ("the node signs its login", "VSS: a private file that holds a JWT."),
             "ca_file": ("the system's CAs", "VSS: the CA certificates to trust."),
             "store_id": (

@@ -112,7 +112,7 @@ class _TerminalPrompts:
     metavar="WHERE",
     help=(
         "Restore a node from its state store (the encrypted copy of its records) instead of from wallet "
-        "backups. WHERE is a directory or the URL of a Versioned Storage Service (VSS) server."
+        "backups. WHERE is a directory, the URL of a VSS server, or a postgresql:// URL."
     ),
 )
 @click.option(

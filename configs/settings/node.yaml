@@ -40,11 +40,13 @@ open_requests: 1000
 # The state store, which keeps an encrypted copy of the record log (none by default). With the seed phrase it restores
 # policies, budgets, freezes and open requests after a disk failure (docs/guides/keep-state-elsewhere.md).
 state_store:
-  kind: vss                     # a VSS server; or `directory`, the default
+  kind: vss                     # a VSS server; or `postgres`; or `directory`, the default
   url: https://store.example/vss  # http:// is allowed only for this machine
   # token_file: /etc/assent/store-token   # a private file with a JWT; by default the node signs its login
   # ca_file: /etc/assent/store-ca.pem     # the server's CA certificate, if the system does not trust it
   # store_id: home-2027         # the keyspace; by default derived from the seed, so the seed phrase finds it
+
+  # For PostgreSQL, the url is like "postgresql://home@db.example/assent?passfile=/srv/assent/pgpass".
 
   # For a directory, set only these two keys and no url:
   # kind: directory

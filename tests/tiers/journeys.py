@@ -74,6 +74,7 @@ NEVER_QUICK = (
     "test_simulator.py::test_liars_are_seen_by_name",
     "test_state_store*::*[*postgres",
     "test_postgres_store.py::",
+    "test_cli_store.py::*[postgres]",
     "test_stored_error_codes.py::",
 )
 """These look cheap in a run of all tests, where others have filled their caches. Alone, each takes many seconds."""

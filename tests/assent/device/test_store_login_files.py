@@ -33,7 +33,7 @@ def test_the_coordinator_gives_up_the_logins(tmp_path: Path, monkeypatch: pytest
     }.items():
         datadir.path.mkdir(parents=True, mode=0o700)
         datadir.config_file.touch(0o600)
-        datadir.config_file.write_text(write_config(settings))
+        datadir.config_file.write_bytes(write_config(settings))
     hidden: set[Path] = set()
     monkeypatch.setattr(coordinator, "deny_reading", lambda *paths: hidden.update(paths) or "")
     assert coordinator.hide_device_secrets(node.beside("coordinator"), ["regtest", "signet"]) == ""
