@@ -17,7 +17,7 @@ from assent._client.payment_state.locks import PaymentLocks
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
-from assent._client.payment_state.upgrade import migrate_old_tables, restore_old_requests
+from assent._client.payment_state.upgrade import record_missing, restore_old_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
 from assent.events import Progress, ignore
@@ -251,8 +251,7 @@ def open_wallet(
         wallet = stack.enter_context(_opened_database(progress, datadir, known, party))
         ledger = wallet.ledger
         with ledger.locked():  # this also indexes the records
-            migrate_old_tables(ledger, known.wallet, progress)
-            ledger.labels.record_missing()
+            record_missing(ledger, known.wallet, progress)
         if ledger.labels.were_lost():
             progress(LabelsLost(str(ledger.labels.marker)))
         yield wallet

@@ -21,7 +21,7 @@ from assent._client.service_config import (
     read_service_text,
     service_file,
 )
-from assent._device.yaml_edit import is_mapping_at, with_item, with_value
+from assent._client.yaml_edit import is_mapping_at, with_item, with_value
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError, UsageError
 from cluster.io.settings.strict_yaml import SettingsError

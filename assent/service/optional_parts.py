@@ -7,8 +7,10 @@ from contextlib import ExitStack
 from threading import Thread
 from typing import TYPE_CHECKING
 
+from assent._client.deliveries.recorded import settle_webhooks
 from assent._client.file_watch import wake_log_watches
-from assent._client.service_config import ServiceConfig, read_service_config
+from assent._client.service_config import ServiceConfig
+from assent._client.tokens.tokens import read_tokens
 from assent._device.monitoring.service_status import StoppedPart
 from assent.events import Progress
 from assent.service.delivery.destinations import start_deliveries
@@ -16,6 +18,7 @@ from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
 
 if TYPE_CHECKING:
@@ -77,7 +80,9 @@ class OptionalParts:
 
     def _read_settings(self) -> None:
         # The defaults never reach the deliveries, which would forget how far each webhook has come.
-        settings = read_service_config(self._datadir)
+        with opened(self._datadir, "client") as party:
+            read_tokens(party)  # a revocation that a replaced log lacks must withdraw its queued payments now
+            settings = settle_webhooks(self._progress, party, self._keys)
         start_deliveries(self._progress, self._datadir, settings)
         self.settings = settings
         wake_log_watches(self._datadir)

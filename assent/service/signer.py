@@ -63,6 +63,7 @@ class ServiceSigner:
                 self._gathered.append(request)
             return
         store_verdicts(ledger, payment, attempt, news.verdicts)
+        ledger.record_facts()
         if news.error is not None:
             self.requests.forget([request_id])
             raise without_unproven_refusal(news.error)
@@ -81,6 +82,7 @@ class ServiceSigner:
                 if not (current := _with_delay(payment, attempt, news)).needs_longer_request:
                     store_verdicts(ledger, payment, current, news.verdicts)
                     stored.add(payment.id)
+        ledger.record_facts()
         return stored
 
     def close(self, request_ids: Sequence[bytes]) -> None:
@@ -98,6 +100,7 @@ class ServiceSigner:
             with self.wallet.book.writing():
                 for request_id in unwanted:  # the last reply can arrive together with the signature
                     self.wallet.ledger.index.add_last_answers(request_id, news[request_id].last_answers)
+            self.wallet.ledger.record_facts()
             self.requests.forget(unwanted)
         return [
             (p, attempt) for p, attempt in unsigned if _is_new(news.get(self._request_id(attempt)), attempt)

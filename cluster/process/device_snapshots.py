@@ -21,6 +21,8 @@ from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
+    AnswersRecord,
+    AppRequestRecord,
     AttemptRecord,
     IntentRecord,
     PaymentLinkRecord,
@@ -29,6 +31,7 @@ from cluster.protocol.records.payments import (
     RenewedRecord,
     SettledRecord,
     StopRecord,
+    SwapProviderRecord,
 )
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
@@ -60,6 +63,9 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | PaymentLinkRecord
         | QueuedRecord
         | AttemptRecord
+        | AnswersRecord
+        | AppRequestRecord
+        | SwapProviderRecord
         | IntentRecord
         | RenewedRecord
         | StopRecord

@@ -14,6 +14,7 @@ import pytest
 from money.test_channel_money import LARGE_MSAT, is_idle, written
 from worlds.channel_client import Purse, lay_down
 from worlds.served import FRIEND
+from worlds.stripped import strip
 from worlds.waiting import PATIENCE_S
 
 from assent._client.channels import history
@@ -452,7 +453,9 @@ def test_a_failure_is_retried_by_a_new_event_but_never_by_a_replayed_one(apps, c
     assert ([apps.outcome(task) for task in tasks], apps.notified) == (["PAYMENT_FAILED"] * 2, [])
     [failed] = apps.listed(unpaid=True)
     assert (failed["state"], failed["expires_at"] <= time.time()) == ("failed", True)
-    apps.restart()
+    apps.stop()
+    strip(apps.purse.datadir)
+    apps.start()
     for invoice, event in zip((text, text, refused), events, strict=True):
         assert apps.pay(invoice, event=event) == "PAYMENT_FAILED"
     assert [payment["key"] for payment in apps.payments()] == [f"nwc:{events[0].hex()}"]

@@ -12,9 +12,11 @@ from money.test_swap_witnesses import as_release_2, listed, locked, printed, ser
 from worlds.certificates import certificate
 from worlds.provider import Provider
 from worlds.socks import proxy
+from worlds.stripped import strip
 
 from chain.source import ChainTx
 from cluster.errors import NoQuorum
+from cluster.io.storage.datadir import DataDir
 from cluster.protocol.requests.wallet_payloads import GetOverview
 
 # ruff: noqa: F811 -- fixtures
@@ -235,3 +237,10 @@ def test_a_swap_is_refunded_by_its_payments_id_and_shown_by_the_refunds(pocket, 
         pocket.node.confirm()
     refund = pocket("swap", "refund", payment["id"][:12], "--fee", "2sat/vB")["payment"]
     assert pocket("swap", "show", refund["id"][:12])["id"] == listed(pocket)["id"]
+
+
+def test_a_stripped_client_still_asks_the_provider(pocket, provider):
+    locked(pocket, provider)
+    strip(DataDir(Path("client"), "regtest"))
+    provider.says("1", "swap.expired")
+    assert listed(pocket)["provider_status"] == "swap.expired"

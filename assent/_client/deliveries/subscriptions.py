@@ -17,7 +17,14 @@ from assent._client.service_config import NotifyConfig, ServiceConfig, WebhookCo
 from cluster.errors import StateError
 from cluster.io.storage.files import read_private, write_private
 
-__all__ = ["Entry", "Subscription", "find_subscriptions", "subscribe"]
+__all__ = [
+    "Entry",
+    "Subscription",
+    "find_subscriptions",
+    "has_subscribed",
+    "restore_subscriptions",
+    "subscribe",
+]
 
 Entry = WebhookConfig | NotifyConfig
 
@@ -55,6 +62,17 @@ def subscribe(directory: Path, config: ServiceConfig, now_ms: int) -> list[Subsc
     if updated != stored:
         write_private(directory / _FILE, json.encode(updated))
     return updated
+
+
+def has_subscribed(directory: Path) -> bool:
+    """Return True if the service has ever started here with a webhook or a `notify` entry."""
+    return (directory / _FILE).exists()
+
+
+def restore_subscriptions(directory: Path, of_webhooks: Sequence[Subscription]) -> None:
+    """Replace the subscriptions of all webhooks, and keep those of the `notify` entries."""
+    notified = [subscription for subscription in _read(directory) if not subscription.secret_hash]
+    write_private(directory / _FILE, json.encode([*of_webhooks, *notified]))
 
 
 def find_subscriptions(directory: Path, entries: Sequence[Entry]) -> list[Subscription | None]:

@@ -12,6 +12,7 @@ from assent._client.lightning.status import (
     refresh_reports,
     summary,
 )
+from assent._client.payment_state.unrecorded import Fact, note_fact
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused, UsageError
 from cluster.io.walletdb.provider import LEAST_BLOCKS, ask_provider
@@ -110,7 +111,9 @@ def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSw
         swap, lock_sats, provider_id = ask_provider(provider, invoice, public, height, connector_of(wallet))
     except NotProven as error:
         raise UsageError(str(error), code="offer-not-proven") from None
-    offer = wallet.swaps.keep(swap, lock_sats, provider, height, provider_id)
+    with wallet.book.writing() as db:
+        offer = wallet.swaps.keep(swap, lock_sats, provider, height, provider_id)
+        note_fact(db, Fact.SWAP_PROVIDER, offer.script)
     if offer.swap != swap:
         raise _hash_reused(offer)
     return offer

@@ -9,6 +9,7 @@ from msgspec import msgpack
 
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.payment_state.doubts import NOT_DOUBTED
+from assent._client.payment_state.unrecorded import note_answers, verdicts_in
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
@@ -62,7 +63,7 @@ class ChannelIndex:
                 requests,
                 progress,
                 trouble,
-                msgpack.decode(said, type=tuple[NodeVerdict, ...]) if said else (),
+                verdicts_in(said),
             )
         return None
 
@@ -125,6 +126,7 @@ class ChannelIndex:
     def store_verdicts(self, payment_id: bytes, verdicts: Sequence[NodeVerdict]) -> None:
         """Store the latest verdicts on a payment's request."""
         with self._book.writing() as db:
+            note_answers(db, payment_id, verdicts, is_delayed=False)
             db.execute(
                 "UPDATE channel_payment SET verdicts = ?, is_reported = 0 WHERE payment = ?",
                 (msgpack.encode(verdicts), payment_id),

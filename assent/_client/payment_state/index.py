@@ -15,6 +15,7 @@ from assent._client.payment_state.listed_spends import LISTED_TABLE, ListedSpend
 from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued, fingerprint
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
+from assent._client.payment_state.unrecorded import note_answers, verdicts_in
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
@@ -226,15 +227,17 @@ class PaymentIndex:
 
     def store_verdicts(self, txid: bytes, verdicts: Sequence[NodeVerdict], *, is_delayed: bool) -> None:
         """Store the latest verdicts on an attempt's request. `is_delayed` extends its deadline, and is never undone."""
-        self._write(
-            "UPDATE payment_attempt SET verdicts = ?, is_delayed = max(is_delayed, ?) WHERE txid = ?",
-            [(msgpack.encode(verdicts), is_delayed, txid)],
-        )
+        with self._book.writing() as db:
+            note_answers(db, txid, verdicts, is_delayed=is_delayed)
+            db.execute(
+                "UPDATE payment_attempt SET verdicts = ?, is_delayed = max(is_delayed, ?) WHERE txid = ?",
+                (msgpack.encode(verdicts), is_delayed, txid),
+            )
 
     def add_last_answers(self, request_id: bytes, answers: Sequence[NodeVerdict]) -> None:
         """Store the answers on a signed request. Those that only an earlier process has seen are kept."""
         for txid, stored in self._book.rows(_VERDICTS_OF_REQUEST, request_id) if answers else ():
-            earlier = msgpack.decode(stored, type=tuple[NodeVerdict, ...]) if stored else ()
+            earlier = verdicts_in(stored)
             newest = {(said.approver, said.node): said for said in (*earlier, *answers)}
             self.store_verdicts(
                 txid, sorted(newest.values(), key=lambda said: said.approver), is_delayed=False
@@ -302,7 +305,7 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         bool(has_evidence),
         checked,
         OpenRequest(*request) if request[0] and not raw else None,
-        msgpack.decode(verdicts, type=tuple[NodeVerdict, ...]) if verdicts else (),
+        verdicts_in(verdicts),
         bool(is_delayed),
         intent and decode(intent, SignedMessage),
         OpenRequest(*request) if request[0] and raw else None,

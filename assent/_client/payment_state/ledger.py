@@ -15,6 +15,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.refused_coins import RefusedCoins
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_other_payment, index_record
 from assent._client.payment_state.turns import LockTurns
+from assent._client.payment_state.unrecorded import has_due_facts, lay_out_facts, records_of_facts
 from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
@@ -67,6 +68,7 @@ class Ledger:
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
         self.book, self.wallet_id, self.party = book, wallet_id, party
         self.index, self.swaps = PaymentIndex(book), Swaps(book)
+        lay_out_facts(book)
         self.labels = Labels(book, None if party is None else self)
         self.refused = RefusedCoins(book)
         self.tip: int | None = None
@@ -149,8 +151,8 @@ class Ledger:
                 db.execute("REPLACE INTO synced VALUES (1, ?)", (tip_s,))
 
     @contextmanager
-    def locked(self) -> Iterator[None]:
-        """Hold the client's lock for a `with` block, with the index up to date. Blocks may be nested."""
+    def locked(self, *, keep: bool = False) -> Iterator[None]:
+        """Hold the client's lock for a `with` block, or `keep` it, with the index up to date. Blocks may be nested."""
         if self.party is None:
             yield
             return
@@ -164,15 +166,21 @@ class Ledger:
                 yield
         finally:
             self._depth -= 1
-            if not self._depth:
+            if not (self._depth or keep):
                 self.party.leave()
 
     def append(self, bodies: Sequence[Body]) -> None:
-        """Store records in the log, all or none, and index them."""
+        """Store records in the log, all or none, and index them. Unrecorded facts share the commit."""
         assert self.party is not None  # only a client has payments
         with self.locked():
-            self.party.append([note(body, self.wallet_id) for body in bodies])
+            facts = records_of_facts(self.book, self.now_ms())
+            self.party.append([note(body, self.wallet_id) for body in (*facts, *bodies)])
             self._catch_up(self.party)
+
+    def record_facts(self, *, all_of_them: bool = False) -> None:
+        """Record the facts that are due, or all. Call this outside `reading` and `writing`."""
+        while self.party is not None and has_due_facts(self.book, or_any=all_of_them):
+            self.append([])
 
     def client_wallets(self) -> ClientWallets:
         """Return the client's wallets, whose address indexes may be old. Payment records cause no new replay."""

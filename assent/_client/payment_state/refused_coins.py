@@ -63,7 +63,7 @@ def refusal_codes(attempt: Attempt) -> Counter[str]:
     if not attempt.stop.detail.startswith("refused by "):
         return Counter()  # a coordinator's rejection has codes too, but no node has signed them
     refusals = [verdict.codes for verdict in attempt.verdicts if verdict.decision == "refuse"]
-    # Verdicts are lost with the database. The stop's record lists the codes too, as far as they fit.
+    # A log may lack the verdicts. The stop's record lists the codes too, as far as they fit.
     recorded = [codes.split(", ") for codes in _CODES_OF_A_NODE.findall(attempt.stop.detail)]
     return _once_a_node(refusals) | _once_a_node(recorded)
 

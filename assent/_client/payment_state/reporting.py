@@ -39,6 +39,7 @@ _PAGE = 500
 
 def record_events(ledger: Ledger, state: PaymentState) -> None:
     """Log what changed since the last call of any process. Hold the client's lock, and load `state` under it."""
+    ledger.record_facts()
     reporter = Reporter(ledger)
     if (
         state.payments is not ledger.last_reported

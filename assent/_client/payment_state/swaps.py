@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.model import Lockup, Payment
+from assent._client.payment_state.unrecorded import recorded_provider
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.protocol.records.payments import PaymentKind
@@ -73,7 +74,7 @@ def restore_swaps(
             with suppress(PsbtRefused):
                 spend = read_spend(psbt, book.wallet, next_receive=receive, next_change=change)
                 if not is_regtest or _is_of_this_chain(book, swaps, spend):
-                    _restore(index, swaps, spend, is_own=is_own)
+                    _restore(book, index, swaps, spend, is_own=is_own)
             db.execute("DELETE FROM swap_psbt WHERE height = ?", (height,))
 
 
@@ -85,7 +86,7 @@ def _is_of_this_chain(book: WalletDb, swaps: Swaps, spend: Spend) -> bool:
     )
 
 
-def _restore(index: PaymentIndex, swaps: Swaps, spend: Spend, *, is_own: bool) -> None:
+def _restore(book: WalletDb, index: PaymentIndex, swaps: Swaps, spend: Spend, *, is_own: bool) -> None:
     """Store the swaps of one PSBT. Only a PSBT that this client drafted is believed about the offer's height."""
     for coin in spend.inputs:
         if coin.refund is not None:
@@ -95,5 +96,8 @@ def _restore(index: PaymentIndex, swaps: Swaps, spend: Spend, *, is_own: bool) -
     payment = index.load(index.owner(spend.txid) or b"")
     for output, swap in spend.swaps:
         offer = swaps.keep(swap, output.amount_sats, offered_at=output.said_height if is_own else 0)
+        url, provider_id = recorded_provider(book, offer.script)
+        if is_own and url and not offer.provider:
+            swaps.keep(swap, output.amount_sats, url, output.said_height, provider_id)
         if payment is not None and payment.settled is not None:
             swaps.store_preimage(offer, payment.settled.preimage)

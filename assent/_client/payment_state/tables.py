@@ -13,6 +13,7 @@ from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
 from assent._client.payment_state.sources import SOURCE_TABLE, index_source
+from assent._client.payment_state.unrecorded import Fact, index_fact
 from cluster.io.walletdb.labels import index_label, mark_labels_unrecorded
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, Request
@@ -27,7 +28,10 @@ from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
+    FACT_KINDS,
     AddressKeyRecord,
+    AnswersRecord,
+    AppRequestRecord,
     AttemptRecord,
     ChannelOrderRecord,
     IntentRecord,
@@ -39,6 +43,7 @@ from cluster.protocol.records.payments import (
     SettledRecord,
     StopReason,
     StopRecord,
+    SwapProviderRecord,
 )
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
@@ -100,7 +105,7 @@ TABLES = (
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
 )
-"""The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
+"""The SQL schema. Only broadcast evidence is not rebuilt from the record log; the driver fetches it."""
 
 _REBUILT = (
     *("channel_account", "side_record", "untold_booking", "receipt_list", "loop_out"),
@@ -134,7 +139,7 @@ _PAYMENT_KINDS = frozenset(
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
-    *("address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
+    *("address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS, *FACT_KINDS),
 }
 
 
@@ -142,6 +147,7 @@ def clear(db: Connection) -> None:
     """Empty the tables, so that the record log is indexed from its start."""
     for table in _REBUILT:
         db.execute(f"DELETE FROM {table}")  # noqa: S608
+    db.execute("DELETE FROM unrecorded_fact WHERE kind = ?", (int(Fact.ANSWERS),))
     mark_labels_unrecorded(db)
     db.execute("INSERT INTO payment_log VALUES (1, 0, zeroblob(32), 0, 0, 0, 0)")
     db.execute("INSERT OR IGNORE INTO new_spend SELECT by FROM spend")
@@ -213,6 +219,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
             doubts.index_missed(db, entry, body)
         case PaymentReleased():
             doubts.index_released(db, entry)
+        case AnswersRecord() | AppRequestRecord() | SwapProviderRecord():
+            index_fact(db, entry)
         case LabelRecord():
             index_label(db, entry)
         case AddressKeyRecord():

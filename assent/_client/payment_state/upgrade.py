@@ -6,14 +6,21 @@ from assent._client.payment_state.ledger import Ledger
 from assent.events import Progress
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["migrate_old_tables", "restore_old_requests"]
+__all__ = ["record_missing", "restore_old_requests"]
 
 _REQUEST_WITHOUT_ATTEMPT = """
 SELECT 1 FROM payment_request r WHERE NOT EXISTS (SELECT 1 FROM payment_attempt WHERE psbt_hash = r.psbt_hash) LIMIT 1
 """
 
 
-def migrate_old_tables(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
+def record_missing(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
+    """Add to the log what only a wallet's other files have. Hold the client's lock."""
+    _migrate_old_tables(ledger, wallet, progress)
+    ledger.labels.record_missing()
+    ledger.record_facts()
+
+
+def _migrate_old_tables(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
     """Migrate and drop the payment tables of releases 2 and 3, if the database has them. Hold the client's lock."""
     if ledger.book.rows("SELECT 1 FROM sqlite_schema WHERE name = 'payment'"):
         from assent._client.payment_state.migration.steps import migrate_tables

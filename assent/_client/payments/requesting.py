@@ -122,6 +122,7 @@ class CommandSigner:
         if is_over or now_s - self._looked_at >= _LOOK_EVERY_S:
             self._looked_at = now_s
             store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
+            self.wallet.ledger.record_facts()
             if is_over or (due := self._still_due(payment, attempt, catch_up=False)) is None:
                 return True
             return due.needs_longer_request and not attempt.is_delayed and _waits_for_people(view, verdicts)
@@ -241,3 +242,4 @@ def _store_last_answers(client: ClientSession, wallet: SyncedWallet, views: Iter
     roster = client.party.need_roster()
     for view in views:
         wallet.ledger.index.add_last_answers(view.subject.request_id, last_answers(roster, view))
+    wallet.ledger.record_facts()

@@ -43,6 +43,7 @@ __all__ = [
     "StoredToken",
     "TokenOrder",
     "TokenStore",
+    "announce_new_log",
     "check_token_order",
     "create_token",
     "has_expired",
@@ -185,6 +186,11 @@ def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
         _write_stamp(datadir, {*_stamped_revocations(datadir), token.record.id})
         # Reading stores the record of each revocation in the stamp.
         return _find(read_tokens(party), token.record.id.hex()), token.revoked_ms is None
+
+
+def announce_new_log(datadir: DataDir) -> None:
+    """Make every `TokenStore` read the tokens again. The stamp's revocations stay. Hold the client's lock."""
+    _write_stamp(datadir, _stamped_revocations(datadir))
 
 
 class TokenStore:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client.channels.loop_out.secrets import reseal_loop_outs
+from assent._client.deliveries.recorded import reseal_webhooks
 from assent._client.members.boards import known_board
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens.tokens import reissue_tokens
@@ -54,6 +55,7 @@ def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
             share_board(board, party)
             if member.kind == "client":
                 reseal_loop_outs(party, passphrase, seed.keys(party.config.network))
+                _reseal_webhooks(party, passphrase, seed)
             _change_keys(party, member, seed, sealed)
         seed.wipe()
 
@@ -67,6 +69,13 @@ def share_board(source: Board, party: Party) -> None:
         board.apply(entry)
 
     accept(board, Offer(offer.links) if party.config.role == "client" else offer, now().wall_ms, store)
+
+
+def _reseal_webhooks(party: Party, passphrase: bytes, seed: Seed) -> None:
+    if any(record.kind == "webhooks" for record in party.standing):
+        old = unseal_seed(party.datadir, passphrase)
+        reseal_webhooks(party, old.keys(party.config.network), seed.keys(party.config.network))
+        old.wipe()
 
 
 def _change_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> None:

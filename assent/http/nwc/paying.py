@@ -12,6 +12,7 @@ from weakref import WeakValueDictionary
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.channels.payments.orders import channel_order
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.unrecorded import Fact, note_fact
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
@@ -100,6 +101,14 @@ class Payer:
         self, wallet: SyncedWallet, token: TokenRecord, key: str, invoice: Invoice, msat: object
     ) -> tuple[str, str] | None:
         """Store a payment, or return a code and why not. Raise if it is uncertain whether one is stored."""
+        try:
+            return self._accept(wallet, token, key, invoice, msat)
+        finally:  # a request without a payment has had no commit to share
+            wallet.ledger.record_facts(all_of_them=True)
+
+    def _accept(
+        self, wallet: SyncedWallet, token: TokenRecord, key: str, invoice: Invoice, msat: object
+    ) -> tuple[str, str] | None:
         order = Order(PaymentKind.INVOICE, key=key, origin=Origin.TOKEN, device=token.name)
         if not _remember(ledger := wallet.ledger, key):
             return "PAYMENT_FAILED", "this request has paid nothing; to try again, send a new one"
@@ -121,6 +130,8 @@ def _remember(ledger: Ledger, key: str) -> bool:
     """Return True if a request is new. A refused one has no payment, and must not pay when replayed after a restart."""
     with ledger.book.writing() as db:
         added = db.execute("INSERT OR IGNORE INTO app_request VALUES (?, ?)", (key, ledger.now_ms())).rowcount
+        if added:
+            note_fact(db, Fact.APP_REQUEST, key)
         db.execute("DELETE FROM app_request WHERE at_ms < ?", (ledger.now_ms() - _REMEMBER_MS,))
     return bool(added)
 

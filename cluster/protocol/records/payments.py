@@ -292,6 +292,52 @@ class AddressKeyRecord(Body, frozen=True):
     index: Count
 
 
+class Answers(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The answers, as of `seen_ms`, on the attempt with the txid `ref`, or on the channel payment with that id.
+
+    Each has a name, its reach, its decision, its codes, whether it is a person's, and what it waits for. With
+    `is_delayed`, a policy's delay has extended the attempt's deadline.
+    """
+
+    ref: bytes
+    seen_ms: Millis
+    verdicts: tuple[tuple[str, str, str | None, tuple[str, ...], bool, tuple[str, ...]], ...]
+    is_delayed: bool
+
+
+class AnswersRecord(Body, frozen=True):
+    """Nodes or people have answered signing requests. This replaces the earlier answers, and authorises nothing."""
+
+    answers: tuple[Answers, ...]
+
+
+class AppRequestRecord(Body, frozen=True):
+    """An app has asked for a payment with this key. If that was refused, a replay must not pay."""
+
+    key: str
+
+
+class SwapProviderRecord(Body, frozen=True):
+    """The provider at `url` has offered the swap with this lockup script. `id` is its name for the swap, or empty."""
+
+    script: bytes
+    url: str
+    id: Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_-]{0,128}\Z")]
+
+
+class WebhooksRecord(Body, frozen=True):
+    """All webhooks from now on, with their secrets and subscriptions, sealed once for each key of the client."""
+
+    sealed: tuple[bytes, ...]
+
+
+FACT_KINDS: dict[str, type[Body]] = {
+    "payment-answers": AnswersRecord,
+    "app-request": AppRequestRecord,
+    "swap-provider": SwapProviderRecord,
+}
+"""The stored names of the records whose facts reach the wallet database first."""
+
 RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
     "payment-link": PaymentLinkRecord,
@@ -303,6 +349,8 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment-settled": SettledRecord,
     "address-key": AddressKeyRecord,
     "wallet-move": MoveRecord,
+    "webhooks": WebhooksRecord,
+    **FACT_KINDS,
     **CHANNEL_KINDS,
     **TOKEN_KINDS,
     **OWN_KINDS,

@@ -53,6 +53,7 @@ class VerdictWatch:
             with self._wallet.ledger.locked():
                 for request_id in changed:
                     index.channels.store_verdicts(undecided[request_id], self._stored[request_id])
+                self._wallet.ledger.record_facts()
                 Reporter(self._wallet.ledger).report_channels()
 
     def _follow(self, payment_id: bytes) -> None:

@@ -5,12 +5,13 @@ The text must have passed the strict YAML reader, and have Unix line ends. The c
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode
 
-__all__ = ["is_mapping_at", "with_item", "with_value"]
+__all__ = ["is_mapping_at", "with_item", "with_value", "without_key"]
 
 
 def is_mapping_at(text: str, key: str) -> bool:
@@ -43,6 +44,16 @@ def with_item(text: str, key: str, entries: Sequence[str]) -> str:
     if _is_plain_file(root, [key]):
         return _with_lines(text, [f"{key}:", *(f"  {line}" for line in lines)])
     return with_value(text, [key], f"[{inline}]")
+
+
+def without_key(text: str, key: str) -> str:
+    """Return `text` without the top-level `key` and its value."""
+    root = _root(text)
+    for name, value in [] if root is None else root.value:
+        if name.value == key:
+            rest = text[_end(value) :]
+            return text[: name.start_mark.index] + re.sub(r"\A\s*,", "", rest)
+    return text
 
 
 def _root(text: str) -> Node | None:
