@@ -48,7 +48,7 @@ def _size(file: Path) -> int:
 
 
 def _mark(datadir: DataDir) -> _Mark:
-    files = [file for name in ("records.*", "coins-*", "invoice-locks-*") for file in datadir.path.glob(name)]
+    files = [file for name in ("records.*", "coins-*") for file in datadir.path.glob(name)]
     size = sum(_size(file) for file in files if not file.name.endswith(("-wal", "-shm")))
     return _Mark(Witness.head_in(Witness.beside(datadir.database).read_bytes()).height, size)
 

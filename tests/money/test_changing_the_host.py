@@ -1,19 +1,23 @@
 """A client names a new host and repairs it, and other clients and the wallet service follow."""
 
 import pytest
+from msgspec.structs import replace
 from worlds import channel_client
 from worlds.channel_client import Purse, lay_down
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST, OTHER
 from worlds.channels import NODE_ID
 from worlds.homely import PASS
+from worlds.stripped import count_records, strip
 
 from assent._client.channels.host_search import known_host, note_appointment
+from assent._client.channels.invoices import invoicing
 from assent._client.channels.news_line import news_line
 from assent.service.channels import ChannelWorker
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.features.channels.protocol.hosts import Appointment, approve
 from cluster.features.channels.protocol.payments import AskInvoices
+from cluster.protocol.messages.tails import INVOICE_LOCK
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +36,7 @@ def channel(purse, *words, fails=None):
 def test_a_client_names_a_host_and_gives_it_the_book_and_an_unpaid_invoice(purse, tmp_path, monkeypatch):
     cluster, book = purse.cluster, tmp_path / "old-host.book"
     invoice = purse("invoice", "create", "5000sat")["invoice"]
+    strip(purse.datadir)
     assert channel(purse, "recover", "--yes", fails=Refused) == "channel-refused"
     cluster.stop(HOST)
     assert channel(purse, "host", "nobody", fails=UsageError) == "unknown-coordinator"
@@ -75,3 +80,19 @@ def test_the_service_follows_the_owners_and_not_a_coordinators_word(purse):
             cluster.run(ms=500)
         assert line.host.name == OTHER
     assert cluster.ask_news(AskInvoices((payment_hash,))).invoices[0].invoice == invoice["invoice"]
+
+
+def test_the_locks_in_the_file_of_release_14_are_recorded_once(purse, monkeypatch):
+    record = invoicing._record
+    monkeypatch.setattr(invoicing, "_record", lambda *given: replace(record(*given), ext=()))
+    payment_hash = bytes.fromhex(purse("invoice", "create", "5000sat")["payment_hash"])
+    with purse.opened() as (_, wallet):
+        file = purse.datadir.path / f"invoice-locks-{wallet.ledger.wallet_id.hex()[:16]}"
+    for lock in (b"1" * 129, b"2" * 129):
+        file.write_bytes(bytes(161) + payment_hash + lock + payment_hash + b"torn")
+        with purse.opened():
+            assert not file.exists()
+    strip(purse.datadir)
+    with purse.opened() as (_, wallet):
+        assert INVOICE_LOCK.get(wallet.ledger.index.invoices.with_hash(payment_hash).record) == b"1" * 129
+    assert count_records(purse.datadir, "invoice") == 2

@@ -13,6 +13,7 @@ from cluster.io.settings.strict_yaml import SettingsError
 from cluster.process.config import parse_config, read_config, write_config
 from cluster.process.config_edit import store_keep_history
 from cluster.process.device_snapshots import NEEDED, write_snapshot
+from cluster.protocol.messages.tails import INVOICE_LOCK
 from lightning.log import deltas
 
 # ruff: noqa: F811 -- fixtures
@@ -50,8 +51,9 @@ def test_only_final_requests_and_expired_unpaid_invoices_go(purse, cluster, monk
         patch.setattr(history, "_delete_copies", lambda *_: 1 / 0)
         sweep(purse, 31)
     assert sweep(purse, 31) == ["invoice", "payment-channel-request"]
-    [locks] = purse.datadir.path.glob("invoice-locks-*")
-    assert locks.read_bytes()[:-129].hex() == shown["open"]["payment_hash"]
+    with purse.opened() as (_, wallet):
+        locked = [key for key in lives if INVOICE_LOCK.get(wallet.ledger.index.invoices.with_key(key).record)]
+    assert locked == ["paid", "open"]
     shown["unpaid"]["invoice"], balances = "", cluster.peer.balances
     for _ in ("as it is", "rebuilt"):
         assert {key: purse("invoice", "status", key) for key in lives} == shown

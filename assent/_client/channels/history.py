@@ -9,7 +9,6 @@ from enum import Enum, auto
 from sqlite3 import Connection
 from typing import Any
 
-from assent._client.channels.invoice_locks import delete_locks
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.invoices import is_channel_final
 from assent._client.payment_state.ledger import Ledger
@@ -112,7 +111,6 @@ def delete_old(ledger: Ledger) -> None:
             db.executemany("DELETE FROM side_record WHERE since_ms = ? AND height = ?", due)
             later = ((again_ms, height) for height, fate in fates.items() if fate is _Fate.UNDECIDED)
             db.executemany("INSERT OR IGNORE INTO side_record VALUES (?, ?)", later)
-    delete_locks(ledger, before_ms)
 
 
 def _fate(ledger: Ledger, entry: Body) -> _Fate:

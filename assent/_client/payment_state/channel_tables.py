@@ -9,7 +9,7 @@ from enum import IntEnum
 from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import INVOICE_TOKEN
+from cluster.protocol.messages.tails import INVOICE_LOCK, INVOICE_TOKEN
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
@@ -81,7 +81,7 @@ CREATE TABLE IF NOT EXISTS untold_booking (number INTEGER PRIMARY KEY, at_ms INT
 
 The host's account is not rebuilt from the record log. `side_record` lists the records that may yet be deleted, and
 `untold_booking` the final results that the host has not been told of. `app_transaction` has each connection's
-invoices and its newest payment of each hash, and `app_request` the recent requests to pay, which are in no record.
+invoices and its newest payment of each hash, and `app_request` the recent requests to pay.
 """
 
 UNAPPROVED_REQUESTS = """
@@ -227,8 +227,9 @@ def _index_loop_out(db: Connection, entry: LoopOutRecord, body: bytes, *, is_res
 
 def _index_invoice(db: Connection, entry: InvoiceRecord, body: bytes) -> None:
     db.execute(
-        "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",
-        (entry.payment_hash, entry.key, entry.expires_ms, body),
+        "INSERT INTO own_invoice (hash, key, expires_ms, body) VALUES (?1, ?2, ?3, ?4)"
+        " ON CONFLICT (hash) DO UPDATE SET body = ?4 WHERE ?5",  # a second record only adds the lock
+        (entry.payment_hash, entry.key, entry.expires_ms, body, INVOICE_LOCK.get(entry) is not None),
     )
     if entry.invoice:
         db.execute(_LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, INVOICE_TOKEN.get(entry)))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from assent._client.payment_state.ledger import Ledger
 from assent.events import Progress
 from cluster.protocol.wallets.wallet import Wallet
@@ -18,6 +20,12 @@ def record_missing(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
     _migrate_old_tables(ledger, wallet, progress)
     ledger.labels.record_missing()
     ledger.record_facts()
+    locks = ledger.book.file.with_name(f"invoice-locks-{ledger.wallet_id.hex()[:16]}")
+    if ledger.party is not None and locks.exists():
+        from assent._client.payment_state.migration.invoice_locks import record_locks
+
+        with suppress(OSError):  # without its lock, an invoice only has to be made again for a new host
+            record_locks(ledger, locks)
 
 
 def _migrate_old_tables(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:

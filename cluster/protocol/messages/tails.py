@@ -142,6 +142,9 @@ ADDRESS_OLD_COPY = Field(259, "AddressTaken", "is_old_copy", bool)
 CALLED_CLIENT = Field(261, "PhoneRequest", "client", str)
 """The name of the only client that may answer, if that is not the roster's default."""
 
+INVOICE_LOCK = Field(281, "InvoiceRecord", "lock", bytes)
+"""The invoice's locked preimage, with which a new host can serve it."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -173,6 +176,7 @@ FIELDS: tuple[Field[Any], ...] = (
     OPEN_REQUESTS,
     ADDRESS_OLD_COPY,
     CALLED_CLIENT,
+    INVOICE_LOCK,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

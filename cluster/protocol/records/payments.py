@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from cluster.protocol.messages.tails import INVOICE_LOCK
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
 from cluster.protocol.records.log import Body
@@ -252,8 +253,8 @@ class InvoiceRecord(Body, frozen=True):
     expires_ms: Millis
 
     def remains(self) -> InvoiceRecord:
-        """Return the record with an empty text."""
-        return replace(self, invoice="")
+        """Return the record with an empty text, and without its lock."""
+        return replace(self, invoice="", ext=tuple(it for it in self.ext if it[0] != INVOICE_LOCK.number))
 
 
 class InvoicePaidRecord(Body, frozen=True):

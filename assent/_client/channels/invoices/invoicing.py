@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from functools import cache
 
 from assent._client.channels.host_link import refusal_error
-from assent._client.channels.invoice_locks import keep_locks
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
@@ -20,7 +19,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import Misbehaviour, Refused, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
-from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN, TAIL_REVISION
+from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_LOCK, INVOICE_TOKEN, TAIL_REVISION
 from cluster.protocol.records.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
@@ -113,11 +112,10 @@ def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet)
     news = line.ask(AddInvoices(tuple(asked)))
     if news.refused is not None:
         raise refusal_error(news.refused, _LEAD)
-    keep_locks(wallet.ledger, (new.lock for new in asked))
     said = {item.payment_hash: item for each in (*line.take(), news) for item in each.invoices}
     network = line.wallet.charter.network
     return [
-        _record(verified_invoice(new, said.get(new.lock.payment_hash), network), wish, now_ms)
+        _record(verified_invoice(new, said.get(new.lock.payment_hash), network), new.lock.lock, wish, now_ms)
         for new, wish in zip(asked, wishes, strict=True)
     ]
 
@@ -146,7 +144,7 @@ def verified_invoice(
     return invoice
 
 
-def _record(invoice: Invoice, wish: InvoiceWish, now_ms: int) -> InvoiceRecord:
+def _record(invoice: Invoice, lock: bytes, wish: InvoiceWish, now_ms: int) -> InvoiceRecord:
     record = InvoiceRecord(
         now_ms,
         invoice.payment_hash,
@@ -156,7 +154,11 @@ def _record(invoice: Invoice, wish: InvoiceWish, now_ms: int) -> InvoiceRecord:
         wish.note,
         invoice.expires_s * 1000,
     )
-    for field, content in ((INVOICE_TOKEN, wish.token), (DESCRIPTION_HASH, wish.hashed)):
+    for field, content in (
+        (INVOICE_TOKEN, wish.token),
+        (DESCRIPTION_HASH, wish.hashed),
+        (INVOICE_LOCK, lock),
+    ):
         record = field.put(record, content, [TAIL_REVISION]) if content else record
     return record
 
