@@ -25,6 +25,7 @@ __all__ = [
     "keep_all",
     "kept_client",
     "prepare",
+    "may_drive",
     "role_file",
     "unlock_store",
     "uses_store",
@@ -51,6 +52,15 @@ def uses_store(datadir: DataDir) -> bool:
         return False
     config = read_config(datadir)
     return config.role == "client" and config.state_store is not None
+
+
+def may_drive(datadir: DataDir) -> bool:
+    """Return False if this directory is not the writer, so that its wallet service drives nothing."""
+    if not uses_store(datadir):
+        return True
+    from assent._client.stored_log.role import Role, read_role
+
+    return read_role(datadir).role is Role.WRITER
 
 
 def unlock_store(datadir: DataDir, keys: Keys) -> None:

@@ -7,10 +7,14 @@ import time
 from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from typing import ClassVar
 
 from assent._client.events import BackendLost
+from assent._client.keeping import NotKept, keep, uses_store
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.state import SyncedWallet, backend_unreachable
+from assent._client.store_gate import says_not_paid
+from assent.events import Event, Level
 from cluster.io.walletdb.events import Events
 from cluster.io.walletdb.incoming import MempoolWatcher
 from cluster.process.config import Config
@@ -27,6 +31,17 @@ class Activity:
 
     cursor: int
     details: Mapping[str, object]
+
+
+class EventsWait(Event, frozen=True):
+    """Events are held back until the state store answers."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return why."""
+        return f"events wait: {self.reason}"
 
 
 def watch(
@@ -79,6 +94,7 @@ def follow_events(
     while not stop.is_set():
         wallet.sync()
         while events := log.after(after, _PAGE):
+            _await_store(wallet, events, every_s, stop)
             for event in events:
                 if stop.is_set():
                     return
@@ -91,6 +107,29 @@ def follow_events(
             wallet.progress(BackendLost(wallet.trouble))
         reported = wallet.trouble
         stop.wait(every_s)
+
+
+def _await_store(
+    wallet: SyncedWallet, events: list[WalletEvent], every_s: float | None, stop: threading.Event
+) -> None:
+    """Wait until the state store holds the records behind `events`. A single pass raises NotKept instead."""
+    party = wallet.ledger.party
+    if party is None or not uses_store(party.datadir):
+        return
+    party.enter()  # the events may come from the newer records of another process
+    is_reported = False
+    while True:
+        try:
+            keep(party, fresh=any(map(says_not_paid, events)))
+            return
+        except NotKept as error:
+            if every_s is None or error.code != "store-pending":
+                raise
+            if not is_reported:
+                wallet.progress(EventsWait(str(error)))
+            is_reported = True
+        if stop.wait(every_s):
+            return
 
 
 def _with_addresses(

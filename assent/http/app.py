@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Mapping
 from contextlib import aclosing
 from email.utils import formatdate
 from functools import lru_cache
@@ -24,6 +24,7 @@ from assent.http.failures import RequestFailed, failure_of
 from assent.http.handlers import Call, Handlers, Reply
 from assent.http.limits import RateLimit
 from assent.http.routes import JSON, ROUTES, Route
+from assent.http.store_waits import confirmed, hold_error, hold_reply
 from cluster.errors import AuthenticationError, Refused, UsageError
 from cluster.protocol.records.tokens import Scope as TokenScope
 from cluster.protocol.records.tokens import TokenRecord
@@ -62,8 +63,10 @@ class _Gate:
     async def authenticate(self, request: Request) -> TokenRecord:
         try:
             token = await self._handlers.authenticate(_bearer(request))
-        except AuthenticationError:
+        except AuthenticationError as error:
             self.count_anonymous(request, "refused")
+            if error.code == "token-revoked":
+                await confirmed(self._handlers.store.kept(fresh=True))
             raise
         self._by_token.count(token.id)
         return token
@@ -109,7 +112,18 @@ class _Endpoint:
             )
             if route.method == "POST":
                 await call.check_token()  # the body may have taken long
-            await self._send(request, route, await handler(call), send)
+            await self._send(request, route, await self._kept(route, handler(call)), send)
+
+    async def _kept(self, route: Route, answering: Awaitable[Reply]) -> Reply:
+        """Return a handler's reply, or raise its error, once the state store holds the records behind it."""
+        try:
+            reply = await answering
+        except Exception as error:
+            await hold_error(self._handlers.store, route.name, error)
+            raise
+        if not isinstance(reply.body, AsyncGenerator):
+            await hold_reply(self._handlers.store, route.name, reply.body)
+        return reply
 
     def _route(self, request: Request) -> Route:
         if (route := self._routes.get(request.method)) is not None:
@@ -132,6 +146,7 @@ class _Endpoint:
         connection = _connection(request)
         async with aclosing(chunks):
             chunk = await anext(chunks, b"")
+            await hold_reply(self._handlers.store, route.name, chunks)  # all chunks share one transaction
             headers = [(name.encode(), value.encode()) for name, value in _headers(route.media_type).items()]
             await send({"type": "http.response.start", "status": 200, "headers": headers})
             try:

@@ -6,6 +6,8 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from assent._client.keeping import NotKept
+from assent._client.store_gate import public_text
 from assent.events import Event, Level
 from assent.http.bodies import ErrorReply
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError
@@ -112,6 +114,8 @@ def failure_of(error: Exception, *, has_payment_path: bool = False) -> Failure:
     """Return the reply for an exception. `has_payment_path` means that the URL names a payment."""
     if not isinstance(error, ClusterError):
         return Failure(500, ErrorReply("bug", f"internal error; {_REPEAT}"), RequestFailed.of(error))
+    if isinstance(error, NotKept):  # the service logs the store's trouble once, and not for each request
+        return Failure(503, ErrorReply(error.code, public_text(error)))
     status = _STATUS_BY_CODE.get(error.code)
     if error.code == "unknown-payment" and not has_payment_path:
         status = 422

@@ -31,6 +31,7 @@ from assent._client.payments.results import PaymentInfo, known_outcome
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.token_changes import change_payment
 from assent._client.state import SyncedWallet
+from assent._client.store_gate import StoreGate
 from assent._client.tokens.tokens import TokenStore
 from assent._device.monitoring import Health, device_parties, health, metrics_text
 from assent.events import Progress
@@ -47,6 +48,7 @@ from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
 from assent.http.sharing import Shared
 from assent.http.source_intake import SourceIntake
+from assent.http.store_waits import confirmed
 from assent.http.threads import WorkThread, stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
@@ -119,6 +121,7 @@ class Handlers:
     ) -> None:
         self._datadir, self._client = datadir, ClientAccess(keys)
         self._is_checking_start = is_checking
+        self.store = StoreGate(datadir)
         self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
         self._monitoring = WorkThread("http-monitoring", _MOST_SLOW)
         self._writes = WalletThread(progress, datadir, "writes", _MOST_QUEUED)
@@ -156,7 +159,8 @@ class Handlers:
         stop_threads([*others, *(wallets.thread for wallets in with_wallets)])
 
     async def authenticate(self, text: str) -> TokenRecord:
-        """Return a token's record, or raise AuthenticationError."""
+        """Return a token's record, or raise AuthenticationError. Raise NotKept while the log may be an old copy."""
+        await confirmed(self.store.started())
         if (token := self._tokens.authenticate_at_once(text)) is not None:
             return token
         return await self._checking.run(lambda: self._tokens.authenticate(text))

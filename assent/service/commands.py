@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from assent._device.locating import find_datadir
-from assent._device.processes.program import handed_seed
+from assent._device.processes.program import handed_seed, replace_process
 from assent.errors import ClusterError, ConfigError, StateError
 from assent.service.event_logging import EventLog
 from assent.service.serving import serve
@@ -64,6 +64,7 @@ def _parser() -> ArgumentParser:
         "--seed-fd", type=int, required=True, help="Read the client's seed from this descriptor."
     )
     parser.add_argument("--parent", type=int, help="Stop when the parent process, which has this id, ends.")
+    parser.add_argument("--again", action="store_true", help="Do not report readiness a second time.")
     return parser
 
 
@@ -75,13 +76,26 @@ def _serve(options: Namespace) -> None:
         prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)  # on Linux, the main loop can sleep for minutes
     seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
 
+    is_reported = options.again
+
     def on_ready() -> None:
+        nonlocal is_reported
         gc.freeze()
         gc.set_threshold(_GC_THRESHOLD)
-        print(json.dumps({"ready": True}), flush=True)
+        if not is_reported:
+            print(json.dumps({"ready": True}), flush=True)
+        is_reported = True
 
     def is_stopped() -> bool:
         return bool(received) or options.parent not in {None, os.getppid()}
 
     serve(EventLog(), datadir, seed, on_ready, is_stopped)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)  # the next program would not know of a signal noted here
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    if not is_stopped():
+        # Only this ends every thread that has read the old log, and a supervisor sees no exit.
+        where = ["--datadir", str(datadir.root), "--network", datadir.network]
+        parent = ["--parent", str(options.parent)] if options.parent else []
+        again = ["--again"] if is_reported else []
+        replace_process(["serve-wallets", *where, *parent, *again], seed)
     os._exit(0)  # a normal exit would free libraries that threads waiting for the network still use

@@ -9,16 +9,20 @@ from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 from threading import Lock
+from typing import TypeVar
 
 from assent._client.device_access import device_access
 from assent._client.members.boards import barred_parties
+from assent._client.store_gate import StoreGate
 from assent.events import Progress
 from assent.phone.channels import abilities_shown
 from assent.phone.instructions import is_cancellation
 from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.reports import failed
+from assent.phone.store_waits import held_answer
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
+from assent.service.kept_answers import HeldAnswer, once_kept
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -33,6 +37,7 @@ from cluster.protocol.requests.phone_requests import (
     addressee_of,
     needs_owner,
     only_reads,
+    own_result,
     read_phone_request,
     write_result,
 )
@@ -40,6 +45,8 @@ from cluster.protocol.requests.wallet_payloads import DraftTransfer
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
+
+_Answer = TypeVar("_Answer")
 
 _KEPT_ANSWERS = 8
 """How many answers are kept for the copies of a request that arrive through other coordinators."""
@@ -60,6 +67,7 @@ class DeviceRequests:
         self._roster = roster
         self._progress, self._datadir, self._keys = progress, datadir, keys
         self._threads = defaultdict[bytes, TaskThread](partial(TaskThread, "devices"))
+        self._store = StoreGate(datadir)
         self._opening = Lock()
         self._tables = Lock()
         self._answers: dict[bytes, bytes] = {}
@@ -92,12 +100,15 @@ class DeviceRequests:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
-        return self._queue(partial(self._answer_once, message, is_local=True), self._thread_of(request))
+        reply = Deferred()
+        self._waiting[reply] = self.submit(message, is_local=True)
+        return reply
 
-    def submit(self, message: bytes) -> Future[bytes]:
-        """Queue a device's request that came from a coordinator on another machine. Any thread may call this."""
+    def submit(self, message: bytes, *, is_local: bool = False) -> Future[bytes]:
+        """Queue a device's request, from any thread. `is_local` means that the coordinator is on this machine."""
         thread = self._thread_of({"errand": message.hex()})
-        return self._submit(partial(self._answer_once, message, is_local=False), thread)
+        answered = self._submit(partial(self._answer_and_hold, message, is_local=is_local), thread)
+        return once_kept(answered)
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -130,9 +141,18 @@ class DeviceRequests:
         self._waiting[reply] = self._submit(task, thread)
         return reply
 
-    def _submit(self, task: Callable[[], bytes], thread: bytes) -> Future[bytes]:
+    def _submit(self, task: Callable[[], _Answer], thread: bytes) -> Future[_Answer]:
         with self._tables:
             return self._threads[thread].submit(lambda: self._answer(task))
+
+    def _answer_and_hold(self, message: bytes, *, is_local: bool) -> HeldAnswer:
+        self._store.check_writer()
+        answer = self._answer_once(message, is_local=is_local)
+        if not self._store.is_on:
+            return HeldAnswer(answer, None)
+        _, request = read_phone_request(message, self._opened_service().roster)
+        result, confirmation = held_answer(self._store, request.wish, own_result(answer))
+        return HeldAnswer(write_result(result, message, self._keys.identity()), confirmation)
 
     def _answer_once(self, message: bytes, *, is_local: bool) -> bytes:
         service, digest = self._opened_service(), sha256(message).digest()
@@ -167,7 +187,7 @@ class DeviceRequests:
             return write_result(failed(refusal), message, self._keys.identity())
         return service.answer(message)
 
-    def _answer(self, task: Callable[[], bytes]) -> bytes:
+    def _answer(self, task: Callable[[], _Answer]) -> _Answer:
         try:
             return task()
         except ClusterError:

@@ -19,7 +19,8 @@ from threading import Thread
 from msgspec.structs import replace
 
 from assent._client.file_watch import FileWatch, wake_log_watches
-from assent._device.monitoring.service_status import ServiceStatus
+from assent._client.keeping import may_drive, unlock_store
+from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Progress
 from assent.service.call_listener import CallListener
 from assent.service.changes import LogWatch
@@ -33,6 +34,7 @@ from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.scanning import Scanners
 from assent.service.status import StatusBoard
+from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Deferred, Reply, Request
@@ -62,47 +64,114 @@ def serve(
 ) -> None:
     """Finish the open payments of the client in `datadir`, and answer devices' requests, until `is_stopped()`.
 
+    This also returns when the client's state store, role or log has changed. Threads that use the old log are then
+    still alive, so the caller must replace the process.
+
     Raises:
         StateError: another wallet service runs for this client, or the data directory cannot be opened.
         AuthenticationError: the client has been removed from the cluster.
     """
     with _only_service(datadir):
+        datadir.open()
+        watch = StoreWatch(datadir)
+        if not may_drive(datadir):
+            _stand_by(progress, datadir, seed.keys(datadir.network), on_ready, is_stopped)
+            return
         with opened(datadir, "client") as party:
             keys = party.keys(seed)
             if party.roster is not None:
                 check_member(party)
-        board = StatusBoard(progress)
-        parts = OptionalParts(board.report, datadir, keys, board.start_check.is_running)
-        parts.start()
-        start_completing(progress, datadir, keys)
-        requests = OpenRequests(progress, datadir, keys)
-        requests.start()
-        wallets = _Wallets(progress, datadir, keys, requests, parts, board)
-        start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
-        devices = DeviceRequests(progress, datadir, keys, wallets.roster)
-        scanners = Scanners(progress, datadir)
+        contact = _start_keeper(progress, datadir, keys) if watch.has_store else lambda: None
+        if not watch.has_changed():
+            _drive(progress, datadir, keys, contact, on_ready, lambda: is_stopped() or watch.has_changed())
 
-        def answer(request: Request) -> Reply | Deferred:
-            if request.get("do") == "scan":
+
+def _start_keeper(progress: Progress, datadir: DataDir, keys: Keys) -> Callable[[], StoreContact | None]:
+    from assent.service.store_keeper import StoreKeeper
+
+    unlock_store(datadir, keys)
+    keeper = StoreKeeper(progress, datadir)
+    keeper.start()
+    return lambda: keeper.contact
+
+
+def _stand_by(
+    progress: Progress,
+    datadir: DataDir,
+    keys: Keys,
+    on_ready: Callable[[], None],
+    is_stopped: Callable[[], bool],
+) -> None:
+    from assent.service.standby import Standby
+
+    unlock_store(datadir, keys)
+    with (
+        closing(Standby(progress, datadir, keys)) as standby,
+        closing(ControlServer(datadir.control_socket, standby.answer)) as server,
+        closing(_Sleeper(datadir, server)) as sleeper,
+    ):
+        standby.listen()
+        on_ready()
+        while not is_stopped() and standby.step():
+            sleeper.pause(_IDLE_MS)
+            server.service()
+
+
+def _drive(
+    progress: Progress,
+    datadir: DataDir,
+    keys: Keys,
+    contact: Callable[[], StoreContact | None],
+    on_ready: Callable[[], None],
+    is_over: Callable[[], bool],
+) -> None:
+    board = StatusBoard(progress)
+    parts = OptionalParts(board.report, datadir, keys, board.start_check.is_running)
+    parts.start()
+    start_completing(progress, datadir, keys)
+    requests = OpenRequests(progress, datadir, keys)
+    requests.start()
+    wallets = _Wallets(progress, datadir, keys, requests, parts, board)
+    start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
+    devices = DeviceRequests(progress, datadir, keys, wallets.roster)
+    answer = _control_handler(progress, datadir, devices, lambda: replace(wallets.status(), store=contact()))
+    with (
+        closing(ControlServer(datadir.control_socket, answer)) as server,
+        closing(parts),
+        closing(CallListener(progress, datadir, keys, wallets.roster, devices.submit)),
+        closing(_Sleeper(datadir, server)) as sleeper,
+    ):
+        on_ready()
+        while not is_over():
+            parts.start()
+            wallets.start_workers()
+            if devices.is_busy:
+                sleeper.pause(_ANSWERING_MS)
+            else:
+                must_look = parts.stopped or contact() is not None  # a new role leaves no local record
+                sleeper.rest(0.0 if must_look else wallets.rests_until())
+            devices.deliver()
+            server.service()
+
+
+def _control_handler(
+    progress: Progress, datadir: DataDir, devices: DeviceRequests, status: Callable[[], ServiceStatus]
+) -> Callable[[Request], Reply | Deferred]:
+    scanners = Scanners(progress, datadir)
+
+    def answer(request: Request) -> Reply | Deferred:
+        match request.get("do"):
+            case "scan":
                 return scanners.answer(request)
-            return wallets.status() if request.get("do") == "status" else devices.accept(request)
+            case "status":
+                return status()
+            case "keep":
+                from assent._client.stored_log.uploader import answer_keep
 
-        with (
-            closing(ControlServer(datadir.control_socket, answer)) as server,
-            closing(parts),
-            closing(CallListener(progress, datadir, keys, wallets.roster, devices.submit)),
-            closing(_Sleeper(datadir, server)) as sleeper,
-        ):
-            on_ready()
-            while not is_stopped():
-                parts.start()
-                wallets.start_workers()
-                if devices.is_busy:
-                    sleeper.pause(_ANSWERING_MS)
-                else:
-                    sleeper.rest(0.0 if parts.stopped else wallets.rests_until())
-                devices.deliver()
-                server.service()
+                return answer_keep(datadir, request)
+        return devices.accept(request)
+
+    return answer
 
 
 @contextmanager

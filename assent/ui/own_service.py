@@ -14,6 +14,7 @@ from assent._client.addresses.addresses import NewAddress, new_address
 from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
+from assent._client.keeping import NotKept, keep_all, kept_client, prepare
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.plan import Plan
@@ -21,18 +22,20 @@ from assent._client.payments.waiting import has_service
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.store_gate import StoreGate
 from assent._client.wallets import require_complete, shown_wallet
 from assent.events import Progress, ignore
 from assent.phone import reports
 from assent.phone.books import BooksParts
 from assent.phone.channels import unanswered
-from assent.phone.instructions import DeviceInstructions
+from assent.phone.instructions import DeviceInstructions, is_cancellation
 from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion
 from assent.phone.lists import listed
 from assent.phone.reports import HERE
+from assent.phone.store_waits import held_answer
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
@@ -72,6 +75,11 @@ class OwnService:
     _books: BooksParts = field(default_factory=BooksParts)
     _others: dict[bytes, tuple[float, tuple[ListedRequest, ...]]] = field(default_factory=dict)
     _instructing: threading.Lock = field(default_factory=threading.Lock)
+    _store: StoreGate = field(init=False)
+    _log: object = None
+
+    def __post_init__(self) -> None:
+        self._store = StoreGate(self.datadir)
 
     def wallet(self, name: str) -> Wallet:
         """Return a wallet from the client's records."""
@@ -79,12 +87,13 @@ class OwnService:
 
     def new_address(self, name: str) -> NewAddress:
         """Hand out an address as `assent receive` does."""
-        return new_address(self.progress, self.datadir, name)
+        with self._as_writer():
+            return new_address(self.progress, self.datadir, name)
 
     def address(self, name: str, index: int | None) -> tuple[str, int]:
         """Return the receive address at an index from `new_address`, with that index. Without one, hand one out."""
         index = self.new_address(name).index if index is None else index
-        with opened(self.datadir, "client") as party:
+        with self._as_writer(), kept_client(self.datadir) as party:
             known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
         if index >= known.used[RECEIVE]:
             raise UsageError("that address has not been handed out", code="invalid-field")
@@ -92,11 +101,61 @@ class OwnService:
 
     def label_address(self, name: str, address: str, label: str) -> None:
         """Store a label on an address."""
-        with self._opened(name) as (_, wallet):
-            wallet.labels.put("addr", address, label)
+        with self._as_writer():
+            with self._opened(name) as (_, wallet):
+                wallet.labels.put("addr", address, label)
+            keep_all(self.datadir)
 
     def call(self, name: str, wish: Wish, owner: Owner | None = None) -> tuple[bytes, Result]:
         """Answer a request. Errors are raised, and not returned."""
+        if owner is not None and not is_cancellation(wish):
+            prepare(self.datadir, self.progress)
+        try:
+            with self._as_writer():
+                return self._call_and_wait(name, wish, owner)
+        except NotKept as error:
+            if owner is None:
+                raise
+            raise PeerError(f"{error}; it may still take effect", code="outcome-unknown") from None
+
+    @contextmanager
+    def _as_writer(self) -> Iterator[None]:
+        """Refuse on a standby, and let neither a draft nor an answer outlive the log that it came from."""
+        if not self._store.is_on:
+            yield
+            return
+        from assent._client.stored_log.uploader import restart_uploader, uploader_of
+
+        self._store.check_writer()
+        if (uploader := uploader_of(self.datadir)).is_outdated():
+            uploader = restart_uploader(self.datadir)
+        if uploader is not self._log:
+            self._log = uploader
+            self._instructions = DeviceInstructions()
+            self._books = BooksParts()
+        try:
+            yield
+        finally:
+            if uploader.is_outdated():
+                raise NotKept(
+                    "the state store's log has replaced the local one; try again", code="log-replaced"
+                )
+
+    def _call_and_wait(self, name: str, wish: Wish, owner: Owner | None) -> tuple[bytes, Result]:
+        try:
+            identity, result = self._call(name, wish, owner)
+        except ClusterError as error:
+            self._once_kept(wish, reports.failed(error))
+            raise
+        return identity, self._once_kept(wish, result)
+
+    def _once_kept(self, wish: Wish, result: Result) -> Result:
+        result, confirmation = held_answer(self._store, wish, result)
+        if confirmation is not None:
+            confirmation.result()
+        return result
+
+    def _call(self, name: str, wish: Wish, owner: Owner | None) -> tuple[bytes, Result]:
         if isinstance(wish, GetChannels):
             return self._channels()
         if isinstance(wish, GetAbilities):

@@ -20,14 +20,19 @@ from worlds.homely import Home
 from worlds.paper_money import a_home
 from worlds.receiver import Posted, Receiver, receiving
 from worlds.socks import proxy
+from worlds.stored_clients import Faults, standby_of, take_over, turn_on
 
 from assent._client.deliveries import webhook_backlog
+from assent._client.keeping import keep_all
 from assent._client.payment_state.event_log import Change, EventDeposit, EventLog, EventType
 from assent._client.service_config import parse_service_config
+from assent._client.stored_log.uploader import forget_uploader
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.events import ServiceTrouble
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
+from cluster.process.party import opened
+from cluster.protocol.records.own import LabelRecord
 
 SECRET, OTHER_SECRET = ("whsec_" + base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))
 HOUR_S, DAY_S = 3600, 24 * 3600
@@ -356,3 +361,26 @@ def test_a_destination_sleeps_only_once_its_position_is_stored(service: Service)
     assert service.delivered() == [0, 1] and not destination.is_at_rest
     service.run()
     assert destination.is_at_rest and not service.backlog()
+
+
+def test_events_wait_for_the_store_and_a_deposed_writer_reports_no_failure(tmp_path, receiver, monkeypatch):
+    home, faults = a_home(tmp_path), Faults().install(monkeypatch)
+    service, keys = Service(home, receiver, monkeypatch), home.world.keys["client"]
+    turn_on(service.datadir, keys, home.world.roster.cluster_id, tmp_path / "store")
+    service.start()
+    keep_all(service.datadir)
+    faults.is_down = True
+    with opened(service.datadir, "client") as party:
+        party.append_records(LabelRecord(1, "tx", "ref", "new", None), wallet_id=home.wallet.wallet_id)
+    service.happen()
+    service.run()
+    assert service.delivered() == []
+    faults.is_down = False
+    service.run()
+    assert service.delivered() == [0]
+    take_over(standby_of(service.datadir, keys, tmp_path / "office"), keys)
+    service.happen(kind=EventType.LOOP_OUT_FAILED)
+    service.run()
+    assert service.delivered() == [0]
+    service.stop()
+    forget_uploader(service.datadir)

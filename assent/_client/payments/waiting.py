@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass, field
 
 from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
+from assent._client.keeping import may_drive
 from assent._client.pauses import pause_after
 from assent._client.payment_state.links import linked_hashes
 from assent._client.payment_state.machine import PaymentState
@@ -313,9 +314,9 @@ def pause_watching(started_s: float) -> None:
 
 
 def has_service(wallet: SyncedWallet) -> bool:
-    """Return True if the wallet service is running for this client."""
+    """Return True if the wallet service is running for this client, and is not a standby's."""
     party = wallet.ledger.party
-    return party is not None and bool(process_at(party.datadir.control_socket))
+    return party is not None and bool(process_at(party.datadir.control_socket)) and may_drive(party.datadir)
 
 
 def _is_fresh(attempt: Attempt, now_ms: int) -> bool:

@@ -101,6 +101,10 @@ class Uploader:
                 self._request()
             return self._height >= height
 
+    def holds(self, height: int) -> bool:
+        """Act as `is_kept`, but start no upload."""
+        return self._height >= height and self.is_kept(height)
+
     def is_outdated(self) -> bool:
         """Return True if the local log has been replaced, so that this uploader confirms nothing more."""
         return self._uploads.is_outdated()

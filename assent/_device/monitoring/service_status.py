@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from cluster.admin.channel_replies import ChannelHealth
 
-__all__ = ["FollowedWallet", "ServiceStatus", "StoppedPart"]
+__all__ = ["FollowedWallet", "ServiceStatus", "StoppedPart", "StoreContact"]
 
 
 class StoppedPart(StrEnum):
@@ -47,6 +47,14 @@ class FollowedWallet(Struct, frozen=True):
     is_failing: bool = False
 
 
+class StoreContact(Struct, frozen=True):
+    """Whether the state store confirmed the service's last write, and else the code and the text of the failure."""
+
+    is_confirmed: bool = False
+    code: str = ""
+    trouble: str = ""
+
+
 class ServiceStatus(Struct, frozen=True):
     """The state of a running wallet service.
 
@@ -56,6 +64,7 @@ class ServiceStatus(Struct, frozen=True):
         channels: what the hosts last said of the channel wallets.
         stopped: why each part that service.yaml asks for is not running.
         is_held: programs or payments wait for `assent service resume`.
+        store: None without a state store.
     """
 
     wallets: dict[str, FollowedWallet]
@@ -63,3 +72,4 @@ class ServiceStatus(Struct, frozen=True):
     channels: tuple[ChannelHealth, ...] = ()
     stopped: dict[StoppedPart, str] = {}
     is_held: bool = False
+    store: StoreContact | None = None

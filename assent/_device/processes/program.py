@@ -7,12 +7,12 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import IO
+from typing import IO, NoReturn
 
 from cluster.errors import UsageError
 from cluster.protocol.keys.seed import ENTROPY_BYTES, Seed
 
-__all__ = ["handed_seed", "program", "started"]
+__all__ = ["handed_seed", "program", "replace_process", "started"]
 
 
 def program() -> list[str]:
@@ -52,6 +52,16 @@ def started(
         )
     finally:
         os.close(reader)
+
+
+def replace_process(arguments: Sequence[str], seed: Seed) -> NoReturn:
+    """Turn this process into an `assent` command that takes `--seed-fd`. It keeps its id, but no thread or socket."""
+    reader, writer = os.pipe()
+    os.write(writer, seed.expose())
+    os.close(writer)
+    os.set_inheritable(reader, True)
+    command = [*program(), *arguments, "--seed-fd", str(reader)]
+    os.execv(command[0], command)  # noqa: S606
 
 
 def handed_seed(descriptor: int) -> Seed:

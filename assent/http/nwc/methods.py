@@ -18,6 +18,7 @@ from assent._client.payment_state.event_log import EventLog, EventType
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
+from assent._client.store_gate import StoreGate
 from assent._client.tokens.connections import Connection
 from assent.events import Progress
 from assent.http.commits import Commits
@@ -25,6 +26,7 @@ from assent.http.failures import RequestFailed, failure_of
 from assent.http.invoice_intake import InvoiceIntake
 from assent.http.nwc.paying import AppError, Payer
 from assent.http.nwc.transactions import Listing, Transaction, concerned, own_invoice, page
+from assent.http.store_waits import confirmed
 from assent.http.threads import stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import UsageError
@@ -70,7 +72,9 @@ class Methods:
         self._progress, self._network, self._keys = progress, datadir.network, keys
         self._wallets = WalletThread(progress, datadir, "apps", _MOST_QUEUED)
         self._host = WalletThread(progress, datadir, "app-invoices", _MOST_QUEUED)
-        self._payer, self._invoices = Payer(self._wallets, keys), InvoiceIntake(self._host, self._session)
+        self._store = StoreGate(datadir)
+        self._payer = Payer(self._wallets, keys, self._store)
+        self._invoices = InvoiceIntake(self._host, self._session)
         self._commits = Commits(datadir)
 
     def close(self) -> None:
@@ -130,7 +134,9 @@ class Methods:
                 return await self._lookup(token, _parse(params, _Named))
             case "list_transactions":
                 asked = _parse(params, Listing)
-                return {"transactions": await self._payer.read(token, lambda it: page(it, token.id, asked))}
+                listed = await self._payer.read(token, lambda it: page(it, token.id, asked))
+                await confirmed(self._store.kept(fresh=True))
+                return {"transactions": listed}
             case _:
                 return await self._pay(token, key, params)
 
@@ -162,6 +168,7 @@ class Methods:
         invoice = await self._payer.read(token, lambda ledger: own_invoice(ledger, token.id, payment_hash))
         # Anybody can write an invoice with one of our hashes and another amount.
         if invoice and (named is None or invoice.invoice == named.text):
+            await confirmed(self._store.kept(fresh=invoice.state not in ("pending", "settled")))
             return invoice
         shown, _ = await self._payer.look(token, payment_hash)
         if shown is None:
@@ -178,9 +185,10 @@ class Methods:
             for wallet_id, token in {it.record.wallet_id: it.record for it in live()}.items():
                 before = cursors.get(wallet_id)
                 try:
-                    cursors[wallet_id], news = await self._wallets.run_own(
-                        token, partial(_news, before, since_ms)
-                    )
+                    cursor, news = await self._wallets.run_own(token, partial(_news, before, since_ms))
+                    if news:
+                        await confirmed(self._store.kept())
+                    cursors[wallet_id] = cursor
                 except Exception as error:
                     self._progress(failure := RequestFailed.of(error))
                     if failure.code == "cursor-expired":

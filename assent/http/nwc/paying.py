@@ -11,14 +11,17 @@ from weakref import WeakValueDictionary
 
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.channels.payments.orders import channel_order
+from assent._client.keeping import NotKept
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.unrecorded import Fact, note_fact
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
+from assent._client.store_gate import StoreGate
 from assent.http.failures import failure_of
 from assent.http.nwc.transactions import Transaction, own_payment
+from assent.http.store_waits import confirmed
 from assent.http.wallets import WalletThread
 from cluster.errors import ClusterError, UsageError
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -30,6 +33,7 @@ __all__ = ["AppError", "Payer"]
 
 _Result = TypeVar("_Result")
 
+_STORE_RETRY_S = 1.0
 _FEE_S, _LOOK_AGAIN_S = 3.0, 30.0
 _REMEMBER_MS = 3_600_000
 """Longer than the relay takes an event, which is from ten minutes before its date until ten minutes after."""
@@ -49,7 +53,8 @@ class AppError(Exception):
 class Payer:
     """Stores and reads payments in one thread, in order, so that a read sees every earlier request's payment."""
 
-    def __init__(self, thread: WalletThread, keys: ConnectionKeys) -> None:
+    def __init__(self, thread: WalletThread, keys: ConnectionKeys, store: StoreGate) -> None:
+        self._store = store
         self._thread, self._identity = thread, keys.identity()
         self._changes = WeakValueDictionary[tuple[bytes, bytes], asyncio.Event]()
 
@@ -74,6 +79,9 @@ class Payer:
         while True:
             change = self._changes.setdefault((token.id, payment_hash), asyncio.Event())
             shown = await self.read(token, lambda ledger: own_payment(ledger, token.id, payment_hash))
+            await confirmed(
+                self._store.kept(fresh=shown is None or shown.state not in ("pending", "settled"))
+            )
             if not change.is_set():
                 return shown, change
 
@@ -83,7 +91,11 @@ class Payer:
         refusal = await self._thread.run_own(token, lambda w: self._start(w, token, key, invoice, msat))
         fee_due_s = 0.0
         while True:
-            shown, change = await self.look(token, invoice.payment_hash)
+            try:
+                shown, change = await self.look(token, invoice.payment_hash)
+            except NotKept:
+                await asyncio.sleep(_STORE_RETRY_S)
+                continue
             if shown is None or shown.state == "failed":
                 raise AppError(*(refusal or _failure(shown.failure_reason if shown else "")))
             if shown.failure_reason:  # it is perhaps paid, and nothing will tell

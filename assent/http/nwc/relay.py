@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from assent._client.store_gate import StoreGate
 from assent._client.tokens.connections import Connection, Connections
 from assent.events import Progress
 from assent.http.failures import RequestFailed
@@ -21,6 +22,7 @@ from assent.http.nwc.mailbox import Mailbox
 from assent.http.nwc.methods import Methods
 from assent.http.nwc.nostr import Filter, NostrEvent
 from assent.http.nwc.sockets import Socket
+from assent.http.store_waits import confirmed
 from assent.http.threads import in_own_thread
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -38,6 +40,7 @@ class Relay:
 
     def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys, methods: Methods) -> None:
         self._progress, self._connections, self._methods = progress, Connections(datadir, keys), methods
+        self._store = StoreGate(datadir)
         self._mailboxes: dict[str, Mailbox] = {}
         self._loading, self._handshakes = asyncio.Lock(), asyncio.Semaphore(_MOST_HANDSHAKES)
         self._notifications = asyncio.Queue[tuple[str, bytes]](_MOST_NOTIFICATIONS)
@@ -126,6 +129,7 @@ class Relay:
 
     async def _live(self, ticket: str) -> Mailbox | None:
         """Close what is revoked or has expired, and return the ticket's mailbox. Raise if the tokens are unreadable."""
+        await confirmed(self._store.started())  # an old copy of the log may lack a revocation
         async with self._loading:
             while (live := self._connections.live_at_once()) is None:
                 await in_own_thread(self._connections.live)

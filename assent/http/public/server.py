@@ -12,11 +12,13 @@ from assent._client.channels.offer_replies import OfferDesk
 from assent._client.public_config import PublicConfig
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet
+from assent._client.store_gate import StoreGate
 from assent._client.tokens.connections import Connections as AppConnections
 from assent.events import Event, Progress
 from assent.http.nwc.methods import Methods
 from assent.http.nwc.relay import Relay
 from assent.http.server import listening_socket, needing_extra, running
+from assent.http.store_waits import confirmed
 from assent.http.unstored_intake import UnstoredIntake
 from chain.connector import join_address
 from cluster.io.storage.datadir import DataDir
@@ -73,7 +75,9 @@ def serving_public(
     if names := tuple(each.record.name for each in AppConnections(datadir, keys).live().values()):
         progress(ValidLinks(names))
     raise_descriptors()  # two full listeners would use all of the usual 1,024
-    app = PublicApp(progress, config, keys.macaroon_key(), issue)
+    app = PublicApp(
+        progress, config, keys.macaroon_key(), partial(_issue_as_writer, StoreGate(datadir), issue)
+    )
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
         closing(Methods(progress, datadir, keys)) as methods,
@@ -84,3 +88,10 @@ def serving_public(
             port = listener.getsockname()[1]
             progress(PublicListening(f"http://{join_address(config.host, port)}"))
             yield port
+
+
+async def _issue_as_writer(
+    store: StoreGate, issue: Callable[[UnstoredWish], Awaitable[Invoice]], wish: UnstoredWish
+) -> Invoice:
+    await confirmed(store.started())  # the invoice has no record, so it needs no write
+    return await issue(wish)

@@ -7,7 +7,9 @@ from collections import deque
 from collections.abc import Callable
 
 from assent._client.deliveries.store import DeliveryStore, Position
+from assent._client.keeping import NotKept
 from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.store_gate import StoreGate, says_not_paid
 from cluster.errors import StateError
 
 __all__ = ["READ_AHEAD", "Backlog", "Warn", "now_ms"]
@@ -17,6 +19,7 @@ Warn = Callable[[str, str], None]
 
 READ_AHEAD = 1024
 _PAGE = 256
+_STORE_RETRY_S = 1.0
 
 _SAVE_EVERY_S = 1.0
 """Each write makes the wallet's worker load its payments again. After a kill, the unsaved events are sent again."""
@@ -30,7 +33,11 @@ def now_ms() -> int:
 class Backlog:
     """Holds in `events` the oldest wanted events that are not done with, and stores the position before them."""
 
-    def __init__(self, store: DeliveryStore, is_wanted: Callable[[WalletEvent], bool], warn: Warn) -> None:
+    def __init__(
+        self, store: DeliveryStore, is_wanted: Callable[[WalletEvent], bool], warn: Warn, gate: StoreGate
+    ) -> None:
+        self._gate = gate
+        self._ask_store_at = 0.0
         self._store, self._is_wanted, self._warn = store, is_wanted, warn
         self._log, self._saved, self._save_at = EventLog(store.book), store.position(), 0.0
         self._done, self.failing_since_ms = self._saved or Position(self._log.before(store.since_ms))
@@ -44,8 +51,8 @@ class Backlog:
         return is_saved and not self.events and self._log.latest() == self._read
 
     def read(self) -> None:
-        """Add new events from the log, until there are `READ_AHEAD` or no more."""
-        while len(self.events) < READ_AHEAD and (page := self._next_page()):
+        """Add new events from the log, until there are `READ_AHEAD` or no more that the state store confirms."""
+        while len(self.events) < READ_AHEAD and (page := self._next_page()) and self._is_kept(page):
             self.events.extend(filter(self._is_wanted, page))
             self._read = page[-1].cursor
 
@@ -63,6 +70,16 @@ class Backlog:
         if position != self._saved and (at_once or time.monotonic() >= self._save_at):
             self._store.store_position(position)
             self._saved, self._save_at = position, time.monotonic() + _SAVE_EVERY_S
+
+    def _is_kept(self, events: list[WalletEvent]) -> bool:
+        if time.monotonic() < self._ask_store_at:
+            return False
+        try:
+            self._gate.kept(fresh=any(map(says_not_paid, events))).result()
+        except NotKept:
+            self._ask_store_at = time.monotonic() + _STORE_RETRY_S
+            return False
+        return True
 
     def _next_page(self) -> list[WalletEvent]:
         try:

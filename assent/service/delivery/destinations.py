@@ -13,9 +13,11 @@ from threading import Lock, Thread
 from assent._client.deliveries.store import DeliveryStore, forget_other_subscriptions
 from assent._client.deliveries.subscriptions import Entry, Subscription, subscribe
 from assent._client.file_watch import FileWatch
+from assent._client.keeping import is_kept
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, WebhookConfig
 from assent._client.stamps import file_id
+from assent._client.store_gate import StoreGate
 from assent.events import Progress
 from assent.service.delivery.backlog import now_ms
 from assent.service.delivery.channels import publish, run_command
@@ -114,6 +116,7 @@ class Destination:
         self._shared, self._name, self._entry, self._subscription = shared, name, entry, subscription
         url = entry.url if isinstance(entry, WebhookConfig) else entry.ntfy
         self._poster = None if url is None else Poster(shared.datadir, url)
+        self._gate = StoreGate(shared.datadir)
         self._open: dict[str, _OpenWallet] = {}
         self._retries: dict[str, Retry] = {}
         self._unchecked = set(entry.only.wallets)
@@ -129,6 +132,9 @@ class Destination:
 
     def step(self) -> bool:
         """Give each wallet a turn, and return True if more can be sent at once. Errors are reported, not raised."""
+        if self._gate.is_on and not is_kept(self._shared.datadir, 0):  # an old copy has old webhooks too
+            self.is_at_rest = False
+            return False
         wallets, has_more = self._wallets(), False
         self.is_at_rest = True
         for name, wallet in wallets.items():
@@ -196,12 +202,12 @@ class Destination:
         entry, poster = self._entry, self._poster
         if isinstance(entry, WebhookConfig):
             assert poster is not None
-            return WebhookSender(entry, poster, store, self._warn)
+            return WebhookSender(entry, poster, store, self._warn, self._gate)
         send = (
             partial(run_command, entry.command) if poster is None else partial(publish, poster, entry.token)
         )
         return Notifier(
-            entry, send, wallet, store, self._warn, partial(self._shared.wallets.is_moved, wallet)
+            entry, send, wallet, store, self._warn, partial(self._shared.wallets.is_moved, wallet), self._gate
         )
 
     def _close(self, name: str) -> None:

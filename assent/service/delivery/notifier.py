@@ -12,6 +12,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.service_config import NotifyConfig
+from assent._client.store_gate import StoreGate
 from assent.events import ignore
 from assent.service.delivery.backlog import Backlog, Warn, now_ms
 from assent.service.delivery.notices import (
@@ -60,11 +61,12 @@ class Notifier:
         store: DeliveryStore,
         warn: Warn,
         is_moved: Callable[[], bool],
+        gate: StoreGate,
     ) -> None:
         self._is_moved = is_moved
         self._config, self._send, self._wallet, self._store, self._warn = config, send, wallet, store, warn
         self._ledger = Ledger(store.book, wallet.wallet_id, None, ignore)
-        self._backlog = Backlog(store, self._is_wanted, warn)
+        self._backlog = Backlog(store, self._is_wanted, warn, gate)
         self._started_ms, self._resume_at, self._failures = now_ms(), 0.0, 0
         self._done: set[str] = set()
         self._tries: Counter[str] = Counter()

@@ -15,6 +15,7 @@ import time
 from assent._client.deliveries.store import DeliveryStore, Postponed
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.service_config import WebhookConfig
+from assent._client.store_gate import StoreGate
 from assent.service.delivery.backlog import READ_AHEAD, Backlog, Warn, now_ms
 from assent.service.delivery.posting import NotDelivered, Poster, event_body
 
@@ -46,10 +47,12 @@ _TURN_S = 1.0
 class WebhookSender:
     """Sends a wallet's events to one endpoint. Call `step` again and again."""
 
-    def __init__(self, config: WebhookConfig, poster: Poster, store: DeliveryStore, warn: Warn) -> None:
+    def __init__(
+        self, config: WebhookConfig, poster: Poster, store: DeliveryStore, warn: Warn, gate: StoreGate
+    ) -> None:
         self._secret, self._poster, self._store, self._warn = config.secret, poster, store, warn
         types = frozenset(config.only.events)
-        self._backlog = Backlog(store, lambda event: not types or event.type in types, warn)
+        self._backlog = Backlog(store, lambda event: not types or event.type in types, warn, gate)
         self._failures, self._resume_at = 0, 0.0
 
     @property

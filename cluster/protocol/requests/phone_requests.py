@@ -237,6 +237,11 @@ def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Re
     raise _malformed()
 
 
+def own_result(data: bytes) -> Result:
+    """Return the result in a reply that this process has written. The signature is not checked."""
+    return decode(decode(data, _Signed).body, _Answer).result
+
+
 def expect(result: Result, kind: type[Wanted]) -> Wanted:
     """Return `result` if it is of `kind`. Raise the error that it reports, or else PeerError."""
     if isinstance(result, Declined):

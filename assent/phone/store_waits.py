@@ -1,0 +1,74 @@
+"""Decides what the state store must confirm before a device or the dashboard gets an answer."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+
+from msgspec.structs import replace
+
+from assent._client.keeping import NotKept
+from assent._client.store_gate import NOT_PAID, StoreGate
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
+from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds, GetChannels
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
+from cluster.protocol.requests.list_payloads import ListWish
+from cluster.protocol.requests.phone_requests import Result, Wish
+
+__all__ = ["held_answer"]
+
+_NeverWaiting = (
+    payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetChannels | GetAbilities | GetChannelFunds
+)  # fmt: skip
+"""The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
+
+_UNCONFIRMED = "the state store does not answer, so this status is not confirmed"
+_STOP_UNCONFIRMED = (
+    "it is stopped here, but the state store does not confirm that now; do not pay it again yet"
+)
+
+
+def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Future[None] | None]:
+    """Return the answer to send, and the confirmation that must come first, if any."""
+    if not gate.is_on:
+        return result, None
+    if isinstance(result, payloads.Failed) and result.kind == NotKept.__name__:
+        raise NotKept(result.text, code=result.code)  # a device takes a signed error as final
+    if isinstance(wish, _NeverWaiting) or _advances_cancellation(wish, result):
+        return result, None
+    if isinstance(result, payloads.Drafted) and result.payment is None:
+        return result, None  # nothing is stored yet, and a dashboard may get the store's keys only to confirm
+    if isinstance(result, payloads.Overview | payloads.PaymentList):
+        # People pick the payment to cancel from these lists, so those cannot depend on the store.
+        if gate.is_kept_soon(fresh=True):
+            return result, None
+        gate.check_writer()
+        return replace(result, payments=tuple(map(_unconfirmed, result.payments))), None
+    return result, gate.kept(fresh=_needs_fresh_answer(result))
+
+
+def _advances_cancellation(wish: Wish, result: Result) -> bool:
+    """Return True for the answers that a device needs to confirm and approve a cancellation."""
+    if isinstance(result, payloads.Drafted) and isinstance(wish, payloads.DraftCancel):
+        return bool(result.psbt) or (result.payment is not None and result.payment.status not in NOT_PAID)
+    return isinstance(result, payloads.Accepted | payloads.Standing) and result.payment.status == "cancelling"
+
+
+def _needs_fresh_answer(result: Result) -> bool:
+    """Return False if an answer stays true whatever another writer has done since."""
+    match result:
+        case payloads.Accepted() | payloads.Standing():
+            return result.payment.status in NOT_PAID
+        case ChannelPaymentShown():
+            return result.status in NOT_PAID
+        case OwnInvoiceShown():
+            return result.status not in ("open", "paid")
+    return not isinstance(result, payloads.Token | payloads.AddressTaken)
+
+
+def _unconfirmed(payment: payloads.PaymentShown) -> payloads.PaymentShown:
+    if payment.status in NOT_PAID:
+        return replace(payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED)
+    if payment.status in ("queued", "awaiting_approval"):
+        return replace(payment, explanation=_UNCONFIRMED)
+    return payment

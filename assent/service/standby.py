@@ -1,0 +1,93 @@
+"""The wallet service of a directory that is not the writer. It opens no wallet, and connects to no coordinator."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from contextlib import ExitStack, suppress
+from functools import partial
+
+from assent._client.keeping import begin, may_drive
+from assent._client.service_config import read_service_config
+from assent._client.stored_log.role import Role, read_role, standby_text
+from assent._device.monitoring.service_status import ServiceStatus, StoreContact
+from assent.events import Event, Progress
+from assent.service.events import ServiceTrouble
+from assent.service.retrying import Retry
+from assent.service.tasks import TaskThread
+from cluster.errors import ClusterError, StateError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import Reply, Request
+from cluster.protocol.keys.seed import Keys
+
+__all__ = ["Standby"]
+
+_LONGEST_RETRY_S = 10.0
+
+
+class StandingBy(Event, frozen=True):
+    """The service does nothing until its directory is the writer."""
+
+    def describe(self) -> str:
+        """Return what ends that."""
+        return "this is a standby; the wallet service waits for `assent client take-over`"
+
+
+class Standby:
+    """Takes the store's log if the local one is behind, and tells callers that this is not the writer."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+        self._progress = progress
+        self._datadir = datadir
+        self._keys = keys
+        self._thread = TaskThread("standby")
+        self._taking: Future[None] | None = None
+        self._retry = Retry(_LONGEST_RETRY_S)
+        self._contact = StoreContact()
+        self._role: Role | None = None
+        self._listener = ExitStack()
+
+    def listen(self) -> None:
+        """Answer health checks on the API's port. The API refuses every token here, before it reads the log."""
+        try:
+            if (config := read_service_config(self._datadir).http) is not None:
+                from assent.http.server import serving_http
+
+                self._listener.enter_context(serving_http(self._progress, self._datadir, self._keys, config))
+        except ClusterError as error:
+            self._progress(ServiceTrouble.of("HTTP API", error))
+
+    def answer(self, request: Request) -> Reply:
+        """Answer `status` on the control socket, and refuse all else."""
+        if request.get("do") == "status":
+            return ServiceStatus({}, None, store=self._contact)
+        if "errand" in request:  # the coordinator and the device must look for the writer
+            raise StateError("the wallet service here is a standby", code="not-running")
+        raise StateError(standby_text(read_role(self._datadir)), code="not-writer")
+
+    def step(self) -> bool:
+        """Do what is due without waiting. Return False once the directory is the writer, or has left the store."""
+        role = read_role(self._datadir).role
+        if self._taking is not None and self._taking.done():
+            self._note(self._taking.exception())
+            self._taking = None
+        with suppress(ClusterError):  # config.yaml is being edited
+            if may_drive(self._datadir):
+                return False
+        if role is Role.BEHIND and self._taking is None and self._retry.is_due:
+            self._taking = self._thread.submit(partial(begin, self._datadir, self._progress))
+        if role is Role.STANDBY and self._role is not role:
+            self._progress(StandingBy())
+        self._role = role
+        return True
+
+    def close(self) -> None:
+        """Stop listening."""
+        self._listener.close()
+
+    def _note(self, error: BaseException | None) -> None:
+        self._contact = StoreContact()
+        self._retry.postpone()
+        if isinstance(error, Exception) and read_role(self._datadir).role is Role.BEHIND:
+            trouble = ServiceTrouble.of("state store", error)
+            self._contact = StoreContact(False, trouble.code, trouble.reason)
+            self._retry.report(self._progress, trouble)

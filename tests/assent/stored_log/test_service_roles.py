@@ -1,0 +1,76 @@
+"""A real wallet service follows its directory's role without ever exiting."""
+
+import os
+from contextlib import contextmanager, suppress
+from http.client import HTTPException
+
+from worlds.homely import PASS
+from worlds.http_api import ApiClient, new_token
+from worlds.paper_money import a_home
+from worlds.ports import free_port
+from worlds.stored_clients import copy_of, standby_of, take_over, turn_on
+from worlds.waiting import eventually
+
+from assent._client.keeping import role_file
+from assent._client.service_config import service_file
+from assent._client.stored_log.remote import upload_lock
+from assent._client.stored_log.role import Role, read_role
+from assent._device.processes.processes import is_ready
+from assent._device.processes.program import started
+from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config_edit import store_state_store
+from cluster.process.control_socket import control_call
+from cluster.process.party import unseal_seed
+
+
+@contextmanager
+def running(datadir):
+    passphrase = (datadir.root.parent / PASS[1]).read_bytes().strip()
+    words = ["serve-wallets", "--datadir", str(datadir.root), "--parent", str(os.getpid())]
+    with started(words, unseal_seed(datadir, passphrase).expose(), option="--seed-fd") as process:
+        try:
+            assert is_ready(process)
+            yield
+            assert process.poll() is None
+        finally:
+            process.terminate()
+        assert (process.wait(), process.stdout.read()) == (0, b"")
+
+
+def contact(datadir):
+    with suppress(ClusterError):
+        return control_call(datadir.control_socket, {"do": "status"})["store"] or {"is_off": True}
+    return {}
+
+
+def status_of(call):
+    with suppress(OSError, HTTPException):
+        return call().status
+    return 0
+
+
+def test_one_process_gets_a_store_is_deposed_takes_over_and_leaves(tmp_path):
+    home, datadir = a_home(tmp_path), DataDir(tmp_path / "client", "regtest")
+    keys = home.world.keys["client"]
+    api = ApiClient(free_port(), new_token(datadir, keys), home.wallet.charter.name)
+    service_file(datadir).touch(0o600)
+    service_file(datadir).write_text(f"http: {{listen: {api.port}}}")
+    with running(datadir):
+        turn_on(datadir, keys, home.world.roster.cluster_id, tmp_path / "store")
+        eventually(lambda: contact(datadir).get("is_confirmed"))
+        backup = copy_of(datadir, keys, tmp_path / "backup")
+        assert api.post("addresses", {"key": "ann"}).status == 201
+        take_over(standby_of(datadir, keys, tmp_path / "office"), keys)
+        eventually(lambda: read_role(datadir).role is Role.STANDBY)
+        assert api.post("addresses", {"key": "ann"}).error == (503, "not-writer")
+        take_over(datadir, keys)
+        eventually(lambda: status_of(lambda: api.post("addresses", {"key": "ann"})) == 200)
+        store_state_store(datadir, None)
+        role_file(datadir).unlink()
+        eventually(lambda: contact(datadir).get("is_off"))
+    with upload_lock(backup) as hanging, running(backup):
+        eventually(lambda: control_call(backup.control_socket, {"do": "status"})["wallets"])
+        hanging.release()
+        eventually(lambda: read_role(backup).role is Role.STANDBY)
+        assert not control_call(backup.control_socket, {"do": "status"})["wallets"]
