@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from assent._client.keeping import keep
 from assent._client.payment_state.intents import promised_coins
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.starting import PaymentPlanner
@@ -112,6 +113,7 @@ def make_intent(
             f"{error}; split the payments over several intents", code="intent-too-large"
         ) from None
     wallet.ledger.append([IntentRecord(now_ms, b"", b"", message)])
+    keep(client.party)
     name = client.party.need_roster().name_of(client.party.part.identity)
     charter = wallet.known.wallet.charter
     return VerifiedIntent(

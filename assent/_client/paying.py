@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
+from assent._client.keeping import NotKept, keep
 from assent._client.payment_search import look_for_payments
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.adopting import AdoptionPlanner, instruct_finish
@@ -17,7 +18,7 @@ from assent._client.payments.order import Intending, Order
 from assent._client.payments.other_half import check_before_queueing, check_invoice_half
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
-from assent._client.payments.results import PaymentInfo, PaymentResult
+from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.payments.screening import screen_plan
 from assent._client.payments.signed_elsewhere import named_elsewhere
 from assent._client.payments.starting import PaymentPlanner
@@ -79,6 +80,11 @@ def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> Paym
     [result] = accept(wallet, authority, [Submission(order, batch=batch)])
     if isinstance(result, ClusterError):
         raise result
+    try:
+        keep(command.unlock().party, fresh=not result.is_new)  # an earlier payment may be a stopped one
+    except NotKept as error:
+        error.facts = {"payment": result.payment, "outcome": Outcome.PENDING}
+        raise
     return result.payment
 
 

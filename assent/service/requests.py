@@ -15,11 +15,12 @@ import zmq
 from assent._client.file_watch import wake_log_watches
 from assent._client.records import wallets_of_client
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.signing import RequestToSend, record_if_ended, submit
+from assent._client.signing.signing import RequestToSend, record_if_ended
 from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
 from assent._client.stamps import file_stamp
 from assent.events import Progress
 from assent.service.events import ServiceTrouble
+from assent.service.held_requests import HeldRequests
 from assent.service.tasks import TaskThread
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.closing import Closing
@@ -89,7 +90,7 @@ class OpenRequests:
         self._thread.submit(self._disconnect)
 
     def send(self, requests: Sequence[RequestToSend]) -> None:
-        """Store and send, or resume, one or more requests of one wallet."""
+        """Store and send, or resume, one or more requests of one wallet. This does not wait for the state store."""
         wallet_id = requests[0].subject.wallet.wallet_id
         self._call(lambda: self._link_for(wallet_id).send(requests))
 
@@ -144,7 +145,9 @@ class OpenRequests:
         if self._link is not None and not self._link.knows(wallet_id):
             self._disconnect()
         if self._link is None:
-            self._link = _Link(self._progress, self._datadir, self._keys)
+            self._link = _Link(
+                self._progress, self._datadir, self._keys, lambda: self._thread.submit(self._poll)
+            )
         return self._link
 
     @contextmanager
@@ -165,7 +168,9 @@ class OpenRequests:
 class _Link:
     """One `ClientConnection` with its requests. The client's lock is released before each method returns."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+    def __init__(
+        self, progress: Progress, datadir: DataDir, keys: ConnectionKeys, wake: Callable[[], object]
+    ) -> None:
         self._progress, self._datadir, self._config = progress, datadir, file_stamp(datadir.config_file)
         with ExitStack() as stack:
             with opened(datadir, "client") as party:
@@ -175,6 +180,7 @@ class _Link:
             stack.callback(party.close)
             self._resources = stack.pop_all()
         self._client = self._connection.client
+        self._held = HeldRequests(progress, party, self._connection, wake)
         self._closings: dict[Closing, float] = {}
         self._used_at = self._reached_at = time.monotonic()
         self.is_reported_down = False
@@ -199,11 +205,12 @@ class _Link:
         now_s = time.monotonic()
         self._check_at = now_s + _CHECK_EVERY_S
         self._closings = {c: until for c, until in self._closings.items() if c.awaited and now_s < until}
-        if self._client.signing or self._closings:
+        if self._client.signing or self._closings or self._held:
             self._used_at = now_s
         return now_s - self._used_at > _LINGER_S or file_stamp(self._datadir.config_file) != self._config
 
     def poll(self) -> None:
+        self._held.send_kept()
         self._connection.poll()
         for view in self._client.signing.values():
             view.resend_if_lost()
@@ -211,23 +218,26 @@ class _Link:
         self._announce_news()
 
     def send(self, requests: Sequence[RequestToSend]) -> None:
-        submit(self._progress, self._connection, requests)
+        self._held.add(requests)
         self.poll()
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
+        self._held.drop(request_ids)
         closing, step = self._client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
         self._connection.send(step)
         self._closings[closing] = time.monotonic() + CLOSING_LIFE_MS / 1000
 
     def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
         views = self._client.signing
-        return {
+        held = (request_id for request_id in self._held.ids(wallet_id) if only in (b"", request_id))
+        return dict.fromkeys(held, RequestNews((), None)) | {
             request_id: self._current_news(request_id)
             for request_id in (views.keys() & {only} if only else views)
             if views[request_id].subject.wallet.wallet_id == wallet_id
         }
 
     def forget(self, request_ids: Collection[bytes]) -> None:
+        self._held.drop(request_ids)
         for request_id in self._client.signing.keys() & request_ids:
             record_if_ended(self._connection, self._client.signing[request_id])
             del self._client.signing[request_id]

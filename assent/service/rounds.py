@@ -10,15 +10,17 @@ from enum import Enum, auto
 from itertools import groupby, islice
 from typing import NamedTuple
 
+from assent._client.file_watch import wake_log_watches
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
-from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.broadcasting import Broadcaster, FirstBroadcasts
 from assent._client.payments.driver import Driver
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.service.events import ServiceTrouble
+from assent.service.held_requests import UploadAlarm
 from assent.service.retrying import Retry
 from assent.service.signer import ServiceSigner
 from assent.service.suspended import SuspendedDevices
@@ -74,6 +76,8 @@ class Rounds:
         self._driver = driver
         self._signer = signer
         self._suspended = suspended
+        self._firsts = FirstBroadcasts(wallet.ledger)
+        self._alarm = UploadAlarm(client.party.datadir, lambda: wake_log_watches(client.party.datadir))
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self.due_at = 0.0
         """When the first of the known steps is due."""
@@ -83,6 +87,7 @@ class Rounds:
         self._state = state
         self._version = version
         self.due_at = 0.0
+        self._firsts.forget_ended(state)
         numbers = {attempt.number for payment in state.holders() for attempt in payment.attempts}
         self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}
 
@@ -143,8 +148,15 @@ class Rounds:
             displaced = state.to_redraft(payment)
             if displaced is not None and (self._wallet.ledger.has_asked or not displaced.pays):
                 yield _Step(_Action.REDRAFT, payment, displaced)
-            if (signed := state.to_broadcast(payment)) is not None and self.must_send(signed):
+            signed = state.to_broadcast(payment)
+            if signed is not None and self.must_send(signed) and not self._awaits_store(payment, signed):
                 yield _Step(_Action.BROADCAST, payment, signed)
+
+    def _awaits_store(self, payment: Payment, signed: Attempt) -> bool:
+        if not self._firsts.needs_store(payment, signed):
+            return False
+        self._alarm.set()
+        return not self._firsts.allows(payment, signed)
 
     def _rank(self, step: _Step) -> tuple[bool, bool, int]:
         """Put first what races another spender or has a channel's deadline, and then what was never sent."""
@@ -210,7 +222,9 @@ class Rounds:
             self._postpone(step, error)
 
     def _broadcast(self, steps: Sequence[_Step]) -> None:
-        broadcaster = Broadcaster(self._wallet, patient=False, loaded=(self._version, self._state))
+        broadcaster = Broadcaster(
+            self._wallet, patient=False, loaded=(self._version, self._state), firsts=self._firsts
+        )
         left = {step.payment: step for step in steps}
         try:
             with self._wallet.ledger.limited_to(Extent.ACTIVE):

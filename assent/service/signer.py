@@ -55,7 +55,10 @@ class ServiceSigner:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked
             request = RequestToSend(
-                subject, request_to_resume(self.wallet, attempt), request_life_s(ledger, attempt)
+                subject,
+                request_to_resume(self.wallet, attempt),
+                request_life_s(ledger, attempt),
+                payment.is_urgent(attempt),
             )
             if self._gathered is None:
                 self.requests.send([request])

@@ -15,11 +15,13 @@ from cluster.devices.activity import ListedRequest
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.party import Party
+from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.codec import Identity, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import note
 from cluster.protocol.requests.subject import Signed, Subject
 from cluster.protocol.requests.votes import Votes
 from taproot import SignedTransaction
@@ -114,7 +116,7 @@ class Connection:
     def __exit__(self, *_: object) -> None:
         pass
 
-    def ask_for(self, read: Subject, now, entropy: bytes, *, life_ms: int) -> tuple[bytes, list[Body]]:
+    def ask_for(self, read: Subject, now, entropy: bytes, *, life_ms: int) -> tuple[bytes, Step]:
         nonce, expires_ms = self._coordinator.setting.random.randbytes(32), now.wall_ms + life_ms
         subject = read.asked_with(nonce)
         message = MessageSigner(self._identity, self._party.roster.cluster_id, bytes(16)).send(
@@ -126,21 +128,22 @@ class Connection:
             request_id=subject.request_id,
         )
         self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, expires_ms))
-        return subject.request_id, [RequestRecord(now.wall_ms, message)]
+        return subject.request_id, self._storing(RequestRecord(now.wall_ms, message))
 
-    def give_up(self, request_id: bytes, now, entropy: bytes) -> list[Body]:
-        return [ClosedRecord(now.wall_ms, request_id, self.signing[request_id].state)]
+    def give_up(self, request_id: bytes, now, entropy: bytes) -> Step:
+        return self._storing(ClosedRecord(now.wall_ms, request_id, self.signing[request_id].state))
 
-    def send_closes(
-        self, wallet_id: bytes, request_ids: Sequence[bytes], *_: object
-    ) -> tuple[object, list[Body]]:
+    def send_closes(self, wallet_id: bytes, request_ids: Sequence[bytes], *_: object) -> tuple[object, Step]:
         for request_id in request_ids if self.heard else ():
             self._coordinator.expiries_ms.pop(request_id, None)
-        return SimpleNamespace(awaited=(), is_acknowledged=False), []
+        return SimpleNamespace(awaited=(), is_acknowledged=False), Step()
 
-    def send(self, *steps: Sequence[Body]) -> None:
-        if records := [record for step in steps for record in step]:
-            self._party.append_records(*records, wallet_id=self._wallet_id)
+    def _storing(self, body: Body) -> Step:
+        return Step((note(body, self._wallet_id),))
+
+    def send(self, *steps: Step) -> None:
+        if records := [record for step in steps for record in step.store]:
+            self._party.append(records)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
         for view in self.signing.values() if self.heard else ():
@@ -157,7 +160,11 @@ class Connection:
             tx, signed = coordinator.signed[subject.spend.txid]
             indexes = subject.next_indexes
             self.send(
-                [FinalRecord(now_ms, subject.request_id, signed.signatures, signed.signers, tx.raw, *indexes)]
+                self._storing(
+                    FinalRecord(
+                        now_ms, subject.request_id, signed.signatures, signed.signers, tx.raw, *indexes
+                    )
+                )
             )
             view.state, view.final, view.asked.signed = (
                 StatusState.FINAL,

@@ -12,10 +12,10 @@ from payments.computer import Computer
 from assent._client.payments.queued import draft_next
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
-from assent._client.signing.signing import RequestToSend, record_if_ended, submit
+from assent._client.signing.signing import RequestToSend, record_if_ended
 from assent._client.state import SyncedWallet
-from assent.events import ignore
 from assent.service.events import ServiceTrouble
+from assent.service.held_requests import HeldRequests
 from assent.service.requests import RequestNews, _Link
 from assent.service.worker import WalletWorker
 from cluster.devices.client_views import ENDED
@@ -33,15 +33,19 @@ class Requests:
         self._coordinator, self._connection, self._on_answer = session.coordinator, session.line(), on_answer
         self._connection.roster = session.party.roster
         self._views = self._connection.signing
+        self._held = HeldRequests(self._on_sent, session.party, self._connection, lambda: None)
+
+    def _on_sent(self, event) -> None:
+        self._coordinator.on_request(self._views[event.request_id].subject)
 
     def send(self, requests: Sequence[RequestToSend]) -> None:
-        for view in submit(ignore, self._connection, requests):
-            self._coordinator.on_request(view.subject)
+        self._held.add(requests)
         self.poll()
 
     def poll(self) -> bool:
         """Answer the open requests, and return True if that brings news."""
         before = self.news(b""), [view.state for view in self._views.values()]
+        self._held.send_kept()
         for view in self._views.values() if self._coordinator.nodes != "unreachable" else ():
             if view.final is None and view.state not in ENDED:
                 self._on_answer(view.subject.spend.txid)
@@ -51,15 +55,18 @@ class Requests:
         return repr(before) != repr(after)
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
+        self._held.drop(request_ids)
         self._connection.send_closes(wallet_id, request_ids)
         for request_id in request_ids:
             self._views.pop(request_id, None)
 
     def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
         link = SimpleNamespace(_client=self._connection)
-        return {request_id: _Link._news_of(link, view) for request_id, view in self._views.items()}
+        held = dict.fromkeys(self._held.ids(wallet_id), RequestNews((), None))
+        return held | {request_id: _Link._news_of(link, view) for request_id, view in self._views.items()}
 
     def forget(self, request_ids: Collection[bytes]) -> None:
+        self._held.drop(request_ids)
         for request_id in sorted(self._views.keys() & request_ids):
             record_if_ended(self._connection, self._views[request_id])
             del self._views[request_id]

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from assent._client.keeping import NotKept, keep_all
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.errors import stop_error
 from assent._client.payments.repeats import was_broadcast
-from assent._client.payments.results import outcome_of, payment_info
+from assent._client.payments.results import Outcome, outcome_of, payment_info
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore
@@ -49,12 +50,25 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
                 continue
             [(payment_id, txid)] = requested
             state = refresh(wallet.ledger, payment_id)
+            _await_store(datadir, state, txid)
             if (error := why_unwanted(state, txid)) is not None:
                 info = payment_info(wallet, state, state.payments[payment_id])
                 error.facts = {"payment": info, "outcome": outcome_of(info, was_broadcast=True)}
                 raise error
             return RequestedAttempt(known, payment_id, txid, was_broadcast(state, state.payments[payment_id]))
     return None
+
+
+def _await_store(datadir: DataDir, state: PaymentState, txid: bytes) -> None:
+    """Make sure that no later log says otherwise about an attempt, unless it is urgent."""
+    payment, attempt = state.owner(txid), state.attempt(txid)
+    if payment and attempt and payment.is_urgent(attempt) and why_unwanted(state, txid) is None:
+        return
+    try:
+        keep_all(datadir, fresh=True)
+    except NotKept as error:
+        error.facts = {"outcome": Outcome.PENDING}
+        raise
 
 
 def why_unwanted(state: PaymentState, txid: bytes) -> ClusterError | None:

@@ -8,6 +8,7 @@ from typing import ClassVar
 from msgspec import Struct
 
 from assent._client.addresses.addresses import NewAddress, keyed_address
+from assent._client.keeping import keep
 from assent._client.keygen import make_wallet
 from assent._client.moving.given_up import check_none_unsent, paid_to_given_up
 from assent._client.moving.policies import check_policies
@@ -110,6 +111,7 @@ def move_coins(
             raise
         if not move.old.is_moved:
             _record(client, move, is_finished=True)
+        keep(client.party)
         for warning in paid_to_given_up(wallet, client.book, move):
             client.progress(warning)
         return _result(client, wallet, new, destination, left, done=not left)

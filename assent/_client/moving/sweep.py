@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import count, takewhile
 
 from assent._client.fees import Fee, choose_rate, terms_of
+from assent._client.keeping import NotKept
 from assent._client.moving.refusals import Refusal
 from assent._client.moving.remains import Remains, remains_of
 from assent._client.moving.sizing import Sizer
@@ -224,7 +225,7 @@ def _settle(command: PaymentCommand, plan: Plan) -> ClusterError | None:
         command.settle(plan, until_confirmed=False)
     except (Waiting, NoQuorum) as error:
         state = command.wallet.ledger.state(plan.payment.id)
-        if state.payments[plan.payment.id].stop is not None:
+        if state.payments[plan.payment.id].stop is not None or isinstance(error, NotKept):
             raise
         return error
     return None

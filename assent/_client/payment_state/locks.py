@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import fcntl
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 __all__ = ["PaymentLocks"]
@@ -45,6 +47,15 @@ class PaymentLocks:
         is_free = self.take(payment_id)
         self.release(payment_id)
         return not is_free
+
+    @contextmanager
+    def released(self) -> Iterator[None]:
+        """Let others, such as a cancellation, drive the payments during a wait. Afterwards take the free ones back."""
+        held = list(self._held)
+        self.close()
+        yield
+        for payment_id in held:
+            self.take(payment_id)
 
     def close(self) -> None:
         """Release all locks."""

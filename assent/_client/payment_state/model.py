@@ -329,6 +329,10 @@ class Payment:
         """A hash that equal payments share."""
         return fingerprint(self.record.kind, self.record.outputs, self.record.reference)
 
+    def is_urgent(self, attempt: Attempt) -> bool:
+        """Return True for a cancellation, a refund or a rescue, which never waits for the state store."""
+        return not attempt.pays or self.has_given_inputs
+
     def has_rate(self, attempt: Attempt, rate_kvb: int | None) -> bool:
         """Return True if an attempt was drafted at this fee rate, or if no rate is given.
 

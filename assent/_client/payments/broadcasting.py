@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import islice
 
 from assent._client.events import Broadcast
+from assent._client.keeping import NotKept, is_kept, keep, uses_store
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
@@ -17,12 +18,12 @@ from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
 from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet, backend_unreachable
 from chain.source import ChainFault, NoEvidence, NotTaken, Source
-from cluster.errors import ChainError
+from cluster.errors import ChainError, ClusterError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
-__all__ = ["Broadcaster", "forget_evicted", "state_version"]
+__all__ = ["Broadcaster", "FirstBroadcasts", "forget_evicted", "state_version"]
 
 _QUICK_S = 10.0
 """How long a command that only shows the wallet spends on rebroadcasts."""
@@ -34,13 +35,44 @@ _MAX_FAILURES = 3
 _Signed = tuple[Payment, Attempt]
 
 
+class FirstBroadcasts:
+    """Holds back a transaction until the state store has its signature, or a new writer would call it withdrawn."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._heights: dict[tuple[bytes, bytes], int] = {}
+        """The height at which each attempt was first seen signed. A busy log's head is never confirmed."""
+
+    def needs_store(self, payment: Payment, signed: Attempt) -> bool:
+        """Return True unless an attempt is urgent or was sent before, or the client has no store."""
+        party = self._ledger.party
+        # A rebuilt index takes every signed attempt for sent, also one that the writer has since let expire.
+        is_current = signed.has_evidence or signed.checked or self._ledger.now_ms() < signed.deadline_ms
+        if party is None or payment.is_urgent(signed) or (signed.was_offered and is_current):
+            return False
+        return uses_store(party.datadir)
+
+    def allows(self, payment: Payment, signed: Attempt) -> bool:
+        """Return True if an attempt may be sent now. Start the upload of its signature, without waiting."""
+        party, needs_store = self._ledger.party, self.needs_store(payment, signed)
+        if party is None or not (needs_store or payment.is_urgent(signed)):
+            return True
+        if (key := (payment.id, signed.txid)) not in self._heights:
+            self._heights[key] = self._ledger.revision
+        return is_kept(party.datadir, self._heights[key]) or not needs_store
+
+    def forget_ended(self, state: PaymentState) -> None:
+        """Forget the payments that `state` does not have."""
+        self._heights = {key: height for key, height in self._heights.items() if key[0] in state.payments}
+
+
 class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
 
     With `force`, send even what the same backend has accepted since the last block. Without `patient`, send many
     transactions together and wait only briefly for evidence. `reported` has the txids for which this round has
     reported a `Broadcast`. `loaded` is a refreshed state with the `state_version` from before it was loaded, and saves
-    loading another.
+    loading another. Only a patient round that `awaits_store` waits for what `firsts` holds back.
     """
 
     def __init__(
@@ -50,10 +82,14 @@ class Broadcaster:
         force: bool = False,
         patient: bool = True,
         loaded: tuple[object, PaymentState] | None = None,
+        firsts: FirstBroadcasts | None = None,
+        awaits_store: bool = True,
     ) -> None:
+        self._firsts = firsts or FirstBroadcasts(wallet.ledger)
+        self._awaits_store = patient and awaits_store
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
         self.reported: set[bytes] = set()
-        self._results: dict[bytes, ChainError | None] = {}
+        self._results: dict[bytes, ClusterError | None] = {}
         self._refreshed = loaded
 
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
@@ -70,7 +106,7 @@ class Broadcaster:
 
     def broadcast_many(
         self, state: PaymentState, payments: Sequence[Payment], limit_s: float
-    ) -> Iterator[tuple[Payment, ChainError | None]]:
+    ) -> Iterator[tuple[Payment, ClusterError | None]]:
         """Broadcast payments, and yield each one that was tried, with the error that `broadcast` would raise.
 
         No more are sent once the backend is lost, or after `limit_s`. A patient round ends after a few failures.
@@ -87,7 +123,7 @@ class Broadcaster:
                     self._send_together(group, is_own=False)
             try:
                 self._with_parents(state, payment, attempt, is_own=False)
-            except ChainError as error:
+            except (ChainError, NotKept) as error:
                 yield payment, error
             else:
                 yield payment, None
@@ -100,6 +136,7 @@ class Broadcaster:
 
         Raises:
             ChainError: the attempt can still be mined, but there is no evidence that the network has it.
+            NotKept: it was not sent, because the state store has not confirmed its signature.
         """
         state = self._ledger.state(payment_id)
         payment = state.payments[payment_id]
@@ -138,6 +175,7 @@ class Broadcaster:
                     yield txid, owner.id
 
     def _with_parents(self, state: PaymentState, payment: Payment, attempt: Attempt, *, is_own: bool) -> None:
+        self._await_store(state, payment, attempt)
         for txid in _ancestors(state, attempt):
             owner, parent = state.owner(txid), state.attempt(txid)
             if owner is None or parent is None:
@@ -154,6 +192,19 @@ class Broadcaster:
         if (error := self._send(payment.id, attempt.txid, is_own=is_own)) is not None:
             raise error
 
+    def _await_store(self, state: PaymentState, payment: Payment, attempt: Attempt) -> None:
+        party = self._ledger.party
+        if party is None or not self._awaits_store or self._firsts.allows(payment, attempt):
+            return
+        for txid in _ancestors(state, attempt):
+            if (owner := state.owner(txid)) and (parent := state.attempt(txid)):
+                self._firsts.allows(owner, parent)
+        self._awaits_store = False  # after a failure, the round's other payments do not wait again
+        with self._wallet.locks.released():
+            party.enter()  # another process may have stored the signature
+            keep(party)
+        self._awaits_store = True
+
     def _send_deposit(self, txid: bytes) -> None:
         """Resend a parent that a reorg has removed from the chain. If that fails, so does its child."""
         raw, source = self._wallet.book.raw(txid), self._wallet.source
@@ -162,7 +213,7 @@ class Broadcaster:
             with suppress(ChainFault):
                 source.offer(raw)
 
-    def _send(self, payment_id: bytes, txid: bytes, *, is_own: bool) -> ChainError | None:
+    def _send(self, payment_id: bytes, txid: bytes, *, is_own: bool) -> ClusterError | None:
         if txid not in self._results:
             self._send_together({txid: payment_id}, is_own=is_own)
         return self._results[txid]
@@ -170,7 +221,7 @@ class Broadcaster:
     def _send_together(self, owners: Mapping[bytes, bytes], *, is_own: bool) -> None:
         """Send attempts, given as their payments' ids by txid, and put the result of each in `_results`."""
         attempts = self._begin(owners) if owners else []
-        self._results |= dict.fromkeys(owners)
+        self._results |= {txid: self._results.get(txid) for txid in owners}
         if not attempts:
             return
         if (source := self._wallet.source) is None:
@@ -200,6 +251,10 @@ class Broadcaster:
                 state = self._current_state(payment_id)
                 attempt = state.to_broadcast(state.payments[payment_id])
                 if attempt is None or attempt.txid != txid or not self._is_due(attempt):
+                    continue
+                if not self._firsts.allows(state.payments[payment_id], attempt):
+                    text = "the payment is signed, and is sent once the state store has confirmed that"
+                    self._results[txid] = NotKept(text, code="store-pending")
                     continue
                 if state.graph.is_current or self._wallet.source is None:
                     attempts.append(attempt)
@@ -274,8 +329,8 @@ class Broadcaster:
                     continue
                 # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere,
                 # or a funding, whose coins the members let nothing else spend.
-                is_kept = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
-                if isinstance(fault, NotTaken) and not attempt.was_offered and not is_kept:
+                must_stay = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
+                if isinstance(fault, NotTaken) and not attempt.was_offered and not must_stay:
                     detail = str(fault)[:MAX_NOTE_CHARS]
                     stops.append(
                         StopRecord(state.now_ms, payment.id, attempt.txid, StopReason.REJECTED, detail)

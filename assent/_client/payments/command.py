@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
+from assent._client.keeping import keep, uses_store
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
@@ -81,6 +82,7 @@ class PaymentCommand:
     _is_screened: bool = False
     _was_broadcast: bool | None = None
     _is_again: bool = False
+    _has_instructed: bool = False
     _retried_id: bytes = b""
     _deadline: float = field(init=False)
 
@@ -108,7 +110,16 @@ class PaymentCommand:
                     info, outcome = unstored_outcome(self.wallet.ledger, key, self.bill)
                 self._name_retried(error)
             error.facts = {"payment": info, "outcome": outcome, **error.facts}
+            self._confirm_error(error, has_bill=key is not None or self.bill is not None)
             raise
+
+    def _confirm_error(self, error: ClusterError, *, has_bill: bool) -> None:
+        party = self.wallet.ledger.party
+        if party is not None and uses_store(party.datadir):
+            from assent._client.stored_log.outcomes import confirm_error
+
+            is_prompt = self.confirm is not None or not has_bill
+            confirm_error(party, error, has_instructed=self._has_instructed, is_prompt=is_prompt)
 
     def _name_retried(self, error: ClusterError) -> None:
         """Say in the error of a retry that was not stored if the payment that it retries can still pay the bill."""
@@ -154,7 +165,7 @@ class PaymentCommand:
             skip = [self.payment_id or b""]
             if self.confirm is None and not has_service(self.wallet):
                 collect_signatures(self.unlock(), self.wallet, skip)
-            Broadcaster(self.wallet, force=True).resend_all(skip)
+            Broadcaster(self.wallet, force=True, awaits_store=self.confirm is None).resend_all(skip)
 
     def _find_repeat(self, planner: PaymentPlanner) -> Repeat:
         self.payment_id = None
@@ -235,6 +246,7 @@ class PaymentCommand:
             self.wallet, plan, planner, authority, was_shown=self.confirm is not None, only_summary=True
         )
         self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
+        self._has_instructed = not plan.is_urgent
         if self.confirm is None:
             report_plan(self.wallet, plan, with_approvers=False)
         return plan
@@ -281,7 +293,11 @@ class PaymentCommand:
 
     def settle(self, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
         """Drive a stored plan while the command waits; see `Wait.settle`."""
-        return self._wait(plan).settle(until_confirmed=until_confirmed)
+        result = self._wait(plan).settle(until_confirmed=until_confirmed)
+        if result.outcome is Outcome.NOT_PAID:
+            self.wallet.locks.close()
+            keep(self.unlock().party, fresh=True)
+        return result
 
     @property
     def deadline(self) -> float:
@@ -319,9 +335,9 @@ class PaymentCommand:
 
     def _wait(self, plan: Plan) -> Wait:
         # At a terminal, the key that collects other payments' signatures was not available before the summary.
-        return Wait(
-            self.wallet, self.unlock(), plan, self._deadline, self._is_again, self.confirm is not None
-        )
+        client = self.unlock()
+        collects = self.confirm is not None and not (plan.is_urgent and uses_store(client.party.datadir))
+        return Wait(self.wallet, client, plan, self._deadline, self._is_again, collects)
 
     def check_not_stopped(self) -> None:
         """Raise the error of the command's payment if it has been stopped, and is not in a block."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import islice
 
+from assent._client.keeping import uses_store
 from assent._client.payment_state.importing import imported_id
 from assent._client.payments.other_clients import glance_at_own_node
 from assent._client.payments.paging import payment_with_id
@@ -13,7 +15,7 @@ from assent._client.payments.signed_elsewhere import info_elsewhere, named_elsew
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
 
-__all__ = ["find_payment", "list_elsewhere", "list_payments", "listed_with_id"]
+__all__ = ["as_confirmed", "find_payment", "list_elsewhere", "list_payments", "listed_with_id"]
 
 
 def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
@@ -53,3 +55,13 @@ def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
     shown = newest | {payment.id for payment in state.holders()}
     own = (payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)
     return (*own, *(info_elsewhere(wallet, spend) for spend in signed_elsewhere(wallet)))
+
+
+def as_confirmed(wallet: SyncedWallet, payments: Sequence[PaymentInfo]) -> list[PaymentInfo]:
+    """Return payments with the stopped ones as `cancelling`, unless the state store confirms them. This may wait."""
+    party = wallet.ledger.party
+    if party is None or not uses_store(party.datadir):
+        return list(payments)
+    from assent._client.stored_log.outcomes import confirmed_payments
+
+    return confirmed_payments(party, payments)

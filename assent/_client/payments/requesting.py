@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from assent._client.keeping import is_kept, keep
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import LONG_LIFE_MS, Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
@@ -80,6 +81,7 @@ class CommandSigner:
                     advise=lambda verdicts: self._advice(payment, verdicts),
                     is_too_short=lambda view: needs_a_week(payment, attempt, _asking_codes(view)),
                     resume="",
+                    await_store=lambda: self._await_store(payment, attempt),
                 )
         except signing.RequestTooShort:
             if (due := self._still_due(payment, attempt, catch_up=True)) is not None:
@@ -107,6 +109,18 @@ class CommandSigner:
     def close(self, request_ids: Sequence[bytes]) -> None:
         """Close requests, waiting only briefly for a coordinator."""
         close_requests(self.client, self.wallet.ledger.wallet_id, request_ids)
+
+    def _await_store(self, payment: Payment, attempt: Attempt) -> None:
+        party = self.client.party
+        if payment.is_urgent(attempt):
+            with self.wallet.ledger.locked():
+                height = party.store.height
+            is_kept(party.datadir, height)  # a new writer should learn of it, if the store works
+            return
+        with self.wallet.locks.released():
+            keep(party)
+        if self._still_due(payment, attempt, catch_up=True) is None:
+            raise Waiting("the payment has changed meanwhile", code="payment-pending")
 
     def _advice(self, payment: Payment, verdicts: Verdicts) -> list[Event]:
         before, self._advised = self._advised, cancel_advice(payment, verdicts.summary())

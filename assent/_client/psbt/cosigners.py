@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from assent._client.backups.backups import export_backup
+from assent._client.keeping import keep
 from assent._client.psbt.derivations import with_derivations
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
@@ -228,6 +229,9 @@ def _finish_request(
                 failure = Refused(f"cannot finish the transaction: {error}", code="invalid-psbt")
         else:
             _store(client, request, signed, final)
+            # A rescue never waits for the store, nor does a cancellation or a refund, which pay only this wallet.
+            if request.subject.spend.outputs_to_others and not request.subject.claims_rescue:
+                keep(client.party)
             _notify_coordinator(client, request, cosigned)
             return final
     raise failure

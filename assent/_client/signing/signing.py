@@ -8,6 +8,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from assent._client.keeping import keep, uses_store
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import RequestResumed, RequestSent, RequestSigned, SignatureReused
@@ -28,10 +31,12 @@ __all__ = [
     "RequestTooShort",
     "RequestToSend",
     "SigningResult",
+    "StoredRequest",
     "ask",
     "obtain_signature",
     "record_if_ended",
-    "submit",
+    "send_stored",
+    "store_requests",
 ]
 
 _QUIET_S = 5.0
@@ -101,6 +106,8 @@ def obtain_signature(
     """
     history = client.asked_before(subject.spend) if history is None else history
     earlier = same_request(history, subject, now().wall_ms)
+    if earlier is not None and (earlier.signed is not None or earlier.parts):
+        keep(client.party)
     if earlier is not None and earlier.signed is not None:
         client.progress(SignatureReused())
         final = SignedTransaction(earlier.subject.finalise(earlier.signed), earlier.subject.spend.txid)
@@ -109,7 +116,9 @@ def obtain_signature(
         return SigningResult(earlier.subject, Verdicts(client.party.need_roster()), parts=earlier.parts)
     if before_asking is not None:
         before_asking()
-    return SigningResult.of(*ask(client, subject, earlier, timeout_s, life_s, offline=offline))
+    result = SigningResult.of(*ask(client, subject, earlier, timeout_s, life_s, offline=offline))
+    keep(client.party)
+    return result
 
 
 def ask(
@@ -124,18 +133,20 @@ def ask(
     advise: Callable[[Verdicts], list[Event]] = lambda verdicts: [],
     is_too_short: Callable[[SigningView], bool] = lambda view: False,
     resume: str = RESUME,
+    await_store: Callable[[], None] | None = None,
 ) -> tuple[SigningView, Verdicts]:
     """Send a signing request to the nodes, wait for their answers, and store the outcome.
 
     If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
     is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
     to approve this request. `advise` returns the caller's own events about the verdicts.
+    With a state store, `await_store` takes the place of `keep` between storing the request and sending it.
     See `obtain_signature` for the other arguments and the errors.
     """
     verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
     quiet_until = time.monotonic() + _QUIET_S
     with client.line() as connection:
-        (view,) = submit(client.progress, connection, [RequestToSend(subject, earlier, life_s)])
+        view = _submit(client, connection, RequestToSend(subject, earlier, life_s), await_store)
 
         def is_done() -> bool:
             if view.open and is_too_short(view):
@@ -214,34 +225,63 @@ def _needs_a_round_trip(view: SigningView, verdicts: Verdicts) -> bool:
 
 
 class RequestToSend(NamedTuple):
-    """A new signing request, or the request `earlier`, which is to be resumed."""
+    """A new signing request, or the request `earlier`, which is to be resumed. An urgent one waits for no store."""
 
     subject: Subject
     earlier: ClientRequest | None
     life_s: int
+    is_urgent: bool = False
 
 
-def submit(
-    progress: Progress, connection: ClientConnection, requests: Sequence[RequestToSend]
-) -> list[SigningView]:
-    """Send signing requests to the coordinator, and return the objects that track their progress.
+class StoredRequest(NamedTuple):
+    """A request that is in the record log and unknown to the connection. `step` sends it, unless it is resumed."""
 
-    Resumed requests are queued for resending. New ones are stored in one commit, and then sent.
-    """
+    view: SigningView
+    step: Step | None
+    is_urgent: bool
+
+    @property
+    def id(self) -> bytes:
+        """The request's id."""
+        return self.view.subject.request_id
+
+
+def _submit(
+    client: ClientSession,
+    connection: ClientConnection,
+    request: RequestToSend,
+    await_store: Callable[[], None] | None,
+) -> SigningView:
+    [stored] = store_requests(connection, [request])
+    if await_store is None:
+        keep(client.party)
+    elif uses_store(client.party.datadir):
+        await_store()
+    send_stored(client.progress, connection, [stored])
+    return stored.view
+
+
+def store_requests(connection: ClientConnection, requests: Sequence[RequestToSend]) -> list[StoredRequest]:
+    """Store the new requests in one commit. None is sent or resent before it is passed to `send_stored`."""
     client = connection.client
-    views = []
-    steps: dict[bytes, Step] = {}
-    for subject, earlier, life_s in requests:
+    stored = []
+    commits = []
+    for subject, earlier, life_s, is_urgent in requests:
         if earlier is not None:
-            request_id = earlier.subject.request_id
-            client.signing[request_id] = SigningView(earlier)
-            progress(RequestResumed(request_id))
+            stored.append(StoredRequest(SigningView(earlier), None, is_urgent))
         else:
             request_id, step = client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
-            steps[request_id] = step
-        views.append(client.signing[request_id])
-    if steps:
-        connection.send(*steps.values())
-    for request_id in steps:
-        progress(RequestSent(request_id))
-    return views
+            commits.append(replace(step, send=()))
+            stored.append(StoredRequest(client.signing.pop(request_id), replace(step, store=()), is_urgent))
+    if commits:
+        connection.send(*commits)
+    return stored
+
+
+def send_stored(progress: Progress, connection: ClientConnection, requests: Sequence[StoredRequest]) -> None:
+    """Send new requests and queue resumed ones for resending. The state store must hold all but the urgent ones."""
+    connection.client.signing.update({request.id: request.view for request in requests})
+    if steps := [request.step for request in requests if request.step is not None]:
+        connection.send(*steps)
+    for request in requests:
+        progress(RequestResumed(request.id) if request.step is None else RequestSent(request.id))

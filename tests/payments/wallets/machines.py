@@ -153,11 +153,15 @@ class Client(Purse):
                 worker = WalletWorker(client, wallet, requests, ServiceConfig(batch_every_s=0))
                 steps.append(lambda worker=worker: worker.has_work() and worker.step())
             for _ in range(rounds):
+                self.between_rounds()
                 requests._call(requests._poll)
                 for step in steps:
                     step()
                 self.cluster.run(ms=100)
         return [event for event in events if isinstance(event, ServiceTrouble)]
+
+    def between_rounds(self):
+        """Do what the service's other threads would."""
 
     def take_new_words(self):
         """Replace the client in the roster, and change its keys as `member replace --new-words` does."""
