@@ -115,6 +115,10 @@ class Call(Struct, frozen=True):
         Unless it `may_be_pending`, a newcomer's device first becomes a member, or raises Waiting if it cannot yet.
         """
         datadir = find_datadir(self.datadir, self.network, role)
+        if role == "client" and datadir.store_role_file.exists():
+            from assent.cli.at_standby import acting_party
+
+            datadir = acting_party(self, datadir)
         if not may_be_pending and datadir.pending_file.exists():
             from assent._device.pending import require_member
 
@@ -183,9 +187,10 @@ def _store_of(call: Call) -> AbstractContextManager[None]:
             return nullcontext()
     except (ClusterError, OSError):  # the command needs no data directory, or reports this itself
         return nullcontext()
+    from assent.cli.at_standby import acting_party
     from assent.cli.stored_client import using_store
 
-    return using_store(call, datadir)
+    return using_store(call, datadir) if acting_party(call, datadir) is datadir else nullcontext()
 
 
 def common(command: Callable[..., None]) -> Callable[..., None]:

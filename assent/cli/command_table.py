@@ -87,12 +87,12 @@ GROUPS = {
         "thaw": Entry("freeze:thaw", "Allow spending again after `assent freeze` on this node."),
         "recover": Entry("recover:recover", "Restore a device from its seed phrase and a backup."),
         "rescue": Entry("rescue:rescue", "Sweep all funds to the emergency address in the policies."),
-        "store": Entry("store:store", "Verify or rewrite the encrypted copy of a node's records."),
+        "store": Entry("store:store", "Keep an encrypted copy of the records elsewhere."),
         "quarantine": Entry(
             "quarantine:quarantine", "Show or lift a node's signing block after a data rollback."
         ),
         "clock": Entry("approvals:clock", "Confirm this node's clock after a restart or time jump."),
-        "client": Entry("own_client:client", "Pay from this computer after the first device is lost."),
+        "client": Entry("own_client:client", "Prepare a standby, take over, or choose the client."),
         "evidence": Entry("evidence:evidence", "List, export or verify proofs of misbehaviour."),
         "audit": Entry("audit:audit_command", "Check members' databases and message logs for violations."),
     },

@@ -11,6 +11,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.serving_client import allow, use
+from assent.cli.standby import standby, take_over
 from assent.events import Level
 
 __all__ = ["client"]
@@ -22,7 +23,7 @@ _WARNING = (
 )
 
 
-@click.group(commands=[use, allow])
+@click.group(commands=[standby, take_over, use, allow])
 def client() -> None:
     """Use this computer's own client."""
 

@@ -22,6 +22,7 @@ from cluster.main.loading_node import anchor_of, node_of, policy_judge
 from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
 from cluster.process.backup_files import refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
+from cluster.process.config import Config
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.kept_configs import config_watch
@@ -130,7 +131,7 @@ class _NodeProcess:
     def assemble(self, stack: ExitStack) -> Assembled:
         """Build everything for the current roster. Closing `stack` releases it."""
         party, keys, reports = self._party, self._keys, self._reports
-        party.config = self._config
+        _take_config(party, self._config, keys)
         archive = stack.enter_context(closing(Archive(party.store)))
         node = self._node(archive)
         endpoints = _connected(party, self._rescuers, keys, stack)
@@ -295,6 +296,14 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
         return None
 
     return EvidenceHandler(lambda: party.records, party.need_roster(), held)
+
+
+def _take_config(party: Party, config: Config, keys: Keys) -> None:
+    if config.state_store is not None and config.state_store != party.config.state_store:
+        from cluster.process.state_mirror import marks_of
+
+        marks_of(party, config.state_store, keys).forget()  # the new store has confirmed nothing
+    party.config = config
 
 
 def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], None]) -> Mirror | NoMirror:

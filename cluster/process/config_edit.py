@@ -24,6 +24,7 @@ __all__ = [
     "store_keep_history",
     "store_member_listen",
     "store_state_store",
+    "with_key",
 ]
 
 
@@ -76,7 +77,7 @@ def _store(datadir: DataDir, wanted: Config, sections: dict[str, list[str]]) -> 
     with suppress(SettingsError):
         text = read_settings_text(file)
         for key, lines in sections.items():
-            text = _with_key(text, key, lines)
+            text = with_key(text, key, lines)
         if parse_config(text, str(file)) == wanted:
             data = text.encode()
     if data is None:  # the layout is unusual, such as the whole file in braces, so rewrite the file
@@ -85,7 +86,7 @@ def _store(datadir: DataDir, wanted: Config, sections: dict[str, list[str]]) -> 
     write_private(file, data)
 
 
-def _with_key(text: str, key: str, new: Sequence[str]) -> str:
+def with_key(text: str, key: str, new: Sequence[str]) -> str:
     """Return YAML `text` with the section `key` replaced by the lines `new`. A missing section is appended."""
     tree, lines = (
         parse_settings(text, "config.yaml"),

@@ -1,4 +1,4 @@
-"""The settings that a node takes up while it runs: its chain backends, its proxy and its port for other members."""
+"""The settings that a node takes up while it runs: its chain backends, proxy, port for members and state store."""
 
 from __future__ import annotations
 
@@ -6,15 +6,17 @@ import errno
 import os
 import socket
 from dataclasses import replace
+from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
+from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, VssLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import listening_at
 from cluster.io.walletdb.backend_config import CoreBackend
 from cluster.process.config import Config, read_config, write_config
 from cluster.protocol.roster.roster import digest
 
-__all__ = ["bind_of", "check_port", "next_config", "settings_digest"]
+__all__ = ["bind_of", "check_port", "next_config", "settings_digest", "store_digest"]
 
 _SANDBOXED = "if it runs as a system service, run `assent service install --system` again and restart that"
 
@@ -24,12 +26,23 @@ def settings_digest(config: Config) -> bytes:
     return digest(write_config(_with_live(Config(config.role, config.name, config.network), config)))
 
 
+def store_digest(config: Config) -> bytes:
+    """Return the hash with which the owner approves the state store alone."""
+    return digest(
+        b"store" + write_config(Config("node", config.name, config.network, state_store=config.state_store))
+    )
+
+
 def next_config(datadir: DataDir, running: Config, approved: bytes) -> Config:
     """Return `running` with those settings from config.yaml, if their hash is `approved`.
 
     Call it in the node's process, whose sandbox may forbid what the owner's command was able to test.
     """
-    config = _with_live(running, read_config(datadir))
+    saved = read_config(datadir)
+    if store_digest(saved) == approved:
+        _check_store_files(saved.state_store)
+        return replace(running, state_store=saved.state_store)
+    config = _with_live(running, saved)
     if settings_digest(config) != approved:
         raise StateError(
             f"{datadir.config_file} has changed meanwhile; check it, and run this command again",
@@ -73,6 +86,20 @@ def check_port(bind: str, own: str) -> None:
         raise ConfigError(
             f"cannot listen at {host}:{port} ({reason}); {advice}", code="cannot-listen"
         ) from None
+
+
+def _check_store_files(location: StoreLocation | None) -> None:
+    needed: dict[Path | None, int] = {}
+    match location:
+        case DirectoryLocation():
+            needed = {location.path: os.W_OK}
+        case VssLocation():
+            needed = {location.token_file: os.R_OK, location.ca_file: os.R_OK}
+        case PostgresLocation():
+            needed = dict.fromkeys(location.parsed().files.values(), os.R_OK)
+    for path, mode in needed.items():
+        if path is not None and not os.access(path, mode):
+            raise StateError(f"the running node cannot use {path}; {_SANDBOXED}", code="restart-needed")
 
 
 def _with_live(config: Config, new: Config) -> Config:

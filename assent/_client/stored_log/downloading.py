@@ -8,8 +8,10 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from assent._client.stored_log.events import LogSetAside, RecordsCopied
-from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.events import ActsUnsettled, LogSetAside, RecordsCopied
+from assent._client.stored_log.own_acts import list_acts
+from assent._client.stored_log.remote import Remote, has_head
+from assent._client.stored_log.unsettled import unsettled_lines
 from assent.events import Progress
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
@@ -61,13 +63,19 @@ class Download:
         self.position = self._remote.append(self.position, records)
         self._add(records)
 
-    def install(self) -> Path | None:
-        """Make this copy the local log. Return where the earlier log is now, if there was one."""
+    def includes(self, head: Head) -> bool:
+        """Return True if this copy starts with the records that end at `head`."""
         self._write()
-        self._log.close()
-        datadir = self._remote.datadir
+        return has_head(self._log, head)
+
+    def install(self) -> None:
+        """Make this copy the local log. If the earlier log has anything else, list its acts and set it aside."""
+        self._write()
+        datadir, aside = self._remote.datadir, None
         with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
-            aside = _set_aside(datadir.database) if datadir.database.exists() else None
+            if datadir.database.exists() and list_acts(datadir, self._log, self._remote.marks.read()):
+                aside = _set_aside(datadir.database)
+            self._log.close()
             _clear_witness(datadir.database)
             Path(f"{datadir.database}-wal").unlink(missing_ok=True)
             move(self._path, datadir.database, replace=True)
@@ -75,7 +83,8 @@ class Download:
         self._remote.mark(self.position)
         if aside is not None:
             self._progress(LogSetAside(str(aside)))
-        return aside
+        if lines := unsettled_lines(datadir):
+            self._progress(ActsUnsettled(tuple(lines)))
 
     def close(self) -> None:
         """Delete the copy, unless it was installed."""

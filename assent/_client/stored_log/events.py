@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from assent.events import Event
+from assent.events import Event, Level
 
-__all__ = ["LogSetAside", "RecordsCopied"]
+__all__ = ["ActsUnsettled", "LogSetAside", "WebhooksUnsettled", "RecordsCopied"]
 
 
 class RecordsCopied(Event, frozen=True):
@@ -26,3 +26,25 @@ class LogSetAside(Event, frozen=True):
     def describe(self) -> str:
         """Return where the old log is."""
         return f"took the state store's log; this directory's earlier log is kept as {self.path}"
+
+
+class ActsUnsettled(Event, frozen=True):
+    """This directory has done things that the store's log lacks."""
+
+    level = Level.WARNING
+    lines: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the list."""
+        return "\n".join(self.lines)
+
+
+class WebhooksUnsettled(Event, frozen=True):
+    """The log's webhooks are not in use, because service.yaml cannot be read."""
+
+    level = Level.WARNING
+    trouble: str
+
+    def describe(self) -> str:
+        """Return what is wrong with the file."""
+        return f"no webhook is delivered until this is corrected: {self.trouble}"

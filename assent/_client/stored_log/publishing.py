@@ -2,43 +2,90 @@
 
 from __future__ import annotations
 
+import os
 import time
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from assent._client.stored_log.completing import complete_log
 from assent._client.stored_log.events import RecordsCopied
-from assent._client.stored_log.remote import Remote, local_log, next_records, upload_lock
-from assent._client.stored_log.role import Role, new_writer, read_role, write_role
+from assent._client.stored_log.former import record_leaving
+from assent._client.stored_log.remote import Remote, last_writer, local_log, next_records
+from assent._client.stored_log.role import LocalRole, Role, new_writer, read_role, write_role
 from assent.events import Progress
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.renewing import empty
+from cluster.process.config import read_config
+from cluster.process.config_edit import store_state_store
+from cluster.process.party import opened
 from cluster.protocol.records.table import note
 
-__all__ = ["publish"]
+__all__ = ["extend", "publish"]
 
 _WRITES_PER_REPORT = 32
 
 
-def publish(remote: Remote, inventory: Inventory, progress: Progress) -> int:
-    """Replace the store's contents with the local log, as its writer, and return the number of records.
+def publish(remote: Remote, inventory: Inventory, progress: Progress) -> None:
+    """Replace the store's contents with the local log, as its writer.
 
-    Raise VersionConflict if the store has changed since `inventory`. The caller has checked that nothing is lost.
+    Raise VersionConflict if the store has changed since `inventory`. The caller holds the lock of uploads, and has
+    checked that nothing is lost.
     """
-    datadir, writer = remote.datadir, new_writer(remote.datadir)
-    with upload_lock(datadir):
-        position = empty(remote.store, remote.writer, inventory, writer.at_ms)
-        with local_log(datadir) as log:
-            # Acts wait for the store from here on, so it will hold all that was ever acknowledged.
-            role = replace(read_role(datadir), role=Role.WRITER, cluster_id=remote.writer.cluster_id)
-            write_role(datadir, replace(role, term=writer.term, writer=writer.host))
-            height = log.append([note(writer)]).height
-        while position.end.height < height:
-            position = _write_hidden(remote, position)
-            if position.head_version % _WRITES_PER_REPORT == 0:
-                progress(RecordsCopied(position.end.height, height))
-        remote.mark(remote.append(position, []))
-    return position.end.height
+    _complete(remote, progress)
+    position = empty(remote.store, remote.writer, inventory, time.time_ns() // 1_000_000)
+    _upload(remote, position, _write_hidden, progress)
+
+
+def extend(remote: Remote, position: Position, progress: Progress) -> None:
+    """Act as `publish` on a store that has the start of the local log, up to `position`."""
+    _complete(remote, progress)
+    _upload(remote, remote.append(position, []), _write, progress)
+
+
+def _complete(remote: Remote, progress: Progress) -> None:
+    with opened(remote.datadir, "client") as party:
+        complete_log(party, remote.keys, progress)
+
+
+def _upload(
+    remote: Remote, position: Position, write: Callable[[Remote, Position], Position], progress: Progress
+) -> None:
+    height = _become_writer(remote)
+    while position.end.height < height:
+        position = write(remote, position)
+        if position.head_version % _WRITES_PER_REPORT == 0:
+            progress(RecordsCopied(position.end.height, height))
+    remote.mark(remote.append(position, []))
+
+
+def _become_writer(remote: Remote) -> int:
+    """Return the log's height. Acts wait for the store from here on, so it will hold all that was acknowledged."""
+    datadir = remote.datadir
+    with local_log(datadir) as log:
+        role, former = read_role(datadir), read_config(datadir).state_store
+        writer = new_writer(datadir)
+        writer = replace(writer, term=role.term or writer.term)
+        role = LocalRole(Role.WRITER, remote.writer.cluster_id, writer.term, writer.host, role.generation)
+        if former is not None and former != remote.location:
+            record_leaving(datadir, log, former)
+            role = replace(
+                role, generation=os.urandom(8)
+            )  # running processes are connected to the former store
+        if (last := last_writer(log)) is None or last.term != writer.term:
+            log.append([note(writer)])
+        write_role(datadir, role)
+        if former != remote.location:
+            store_state_store(datadir, remote.location)
+            remote.marks.forget()
+        return log.height
+
+
+def _write(remote: Remote, position: Position) -> Position:
+    with local_log(remote.datadir) as log:
+        records = next_records(log, position.end.height)
+    return remote.append(position, records)
 
 
 def _write_hidden(remote: Remote, position: Position) -> Position:

@@ -25,9 +25,11 @@ from cluster.process import state_mirror
 from cluster.process.config import read_config
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.records.log import Head, Record
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.log import NO_WALLET, Head, Record
+from cluster.protocol.records.writers import WriterRecord
 
-__all__ = ["Remote", "has_head", "local_log", "next_records", "upload_lock"]
+__all__ = ["Remote", "has_head", "last_writer", "local_log", "next_records", "upload_lock"]
 
 
 @dataclass(slots=True)
@@ -38,6 +40,8 @@ class Remote:
     store: StateStore
     writer: Writer
     marks: MarkFile
+    location: StoreLocation
+    keys: Keys
 
     @classmethod
     def open(
@@ -52,7 +56,7 @@ class Remote:
         sealer = state_mirror.sealer_of(location, keys)
         writer = Writer(sealer, cluster_id or read_role(datadir).cluster_id, 0, os.urandom)
         marks = MarkFile(datadir.path, sealer.owner_tag)
-        return cls(datadir, state_mirror.open_store(location, keys), writer, marks)
+        return cls(datadir, state_mirror.open_store(location, keys), writer, marks, location, keys)
 
     def look(self, at: Head) -> tuple[Position, bool]:
         """Return where the store's log ends, and whether it includes `at`. Raise StoreFault if it has no log."""
@@ -101,6 +105,11 @@ def local_log(datadir: DataDir) -> Iterator[Store]:
 def has_head(log: Store, head: Head) -> bool:
     """Return True if `log` starts with the records that end at `head`."""
     return head.height <= log.height and log.hash_at(head.height) == head.hash
+
+
+def last_writer(log: Store) -> WriterRecord | None:
+    """Return the log's newest record of a writer, or None if it has never had a store."""
+    return next((decode(record.body, WriterRecord) for record in log.backwards("writer", NO_WALLET)), None)
 
 
 def next_records(log: Store, first: int) -> list[Record]:

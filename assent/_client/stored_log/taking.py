@@ -9,8 +9,12 @@ from contextlib import closing
 from msgspec.structs import replace
 
 from assent._client.keeping import NotKept
+from assent._client.stored_log.completing import complete_log
+from assent._client.stored_log.derived import reset_derived
 from assent._client.stored_log.downloading import Download
+from assent._client.stored_log.events import WebhooksUnsettled
 from assent._client.stored_log.faults import explained, not_kept
+from assent._client.stored_log.own_acts import apply_acts, hold_record
 from assent._client.stored_log.remote import Remote, upload_lock
 from assent._client.stored_log.role import (
     LocalRole,
@@ -23,14 +27,18 @@ from assent._client.stored_log.role import (
 )
 from assent._client.stored_log.uploader import Uploader, forget_uploader, restart_uploader
 from assent.events import Progress
-from cluster.errors import ClusterError, StateError
+from cluster.errors import ClusterError, ConfigError, StateError
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
+from cluster.process.party import opened
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
-from cluster.protocol.records.writers import WriterRecord
+from cluster.protocol.records.writers import NO_TERM, WriterRecord
 
 __all__ = ["begin_as_writer", "take_log", "take_over"]
+
+_ACCEPT = "`assent client take-over --accept-loss` takes this log and holds the programs"
 
 _CONFLICTS, _FAILURES = 200, 2
 """How often a takeover tries its write again: after the old writer's, and without an answer."""
@@ -68,16 +76,20 @@ def take_log(remote: Remote, progress: Progress) -> None:
             return
         with closing(Download(remote, progress)) as download:
             download.catch_up()
+            if lack := _lack(remote, download):
+                raise lack
             writer = _last_writer(download)
-            _install(
-                remote, download, is_writer=(writer.term, writer.place) == (role.term, place_of(datadir))
-            )
+            is_writer = (writer.term, writer.place) == (role.term, place_of(datadir))
+            _install(remote, download, progress, is_writer=is_writer)
 
 
-def take_over(remote: Remote, progress: Progress, further: Sequence[Record] = ()) -> WriterRecord:
+def take_over(
+    remote: Remote, progress: Progress, further: Sequence[Record] = (), *, accepts_loss: bool = False
+) -> WriterRecord:
     """Make this directory the writer of the store's log, and return the record of the writer before it.
 
-    `further` is appended in the same write. Raise StateError if another takeover comes first.
+    `further` is appended in the same write. Raise StateError if another takeover comes first, or if the store's
+    log is known to be outdated. With `accepts_loss`, such a log is taken, and programs are held.
     """
     with (
         upload_lock(remote.datadir),
@@ -86,10 +98,34 @@ def take_over(remote: Remote, progress: Progress, further: Sequence[Record] = ()
     ):
         download.catch_up()
         before = _last_writer(download)
+        if lack := _lack(remote, download) or _departure(remote, before):
+            if not accepts_loss:
+                raise lack
+            further = [*further, hold_record(BehindSign.SET_ASIDE)]
         _append_takeover(download, before, new_writer(remote.datadir), further)
-        _install(remote, download, is_writer=True)
+        _install(remote, download, progress, is_writer=True)
     forget_uploader(remote.datadir)
     return before
+
+
+def _lack(remote: Remote, download: Download) -> StateError | None:
+    if download.includes(seen := remote.marks.read().head):
+        return None
+    return StateError(
+        f"state store {remote.store.where} lacks some of the {seen.height:,} records that this computer has seen "
+        f"there; run `assent store renew` on the writer, or else {_ACCEPT}",
+        code="store-stale",
+    )
+
+
+def _departure(remote: Remote, writer: WriterRecord) -> StateError | None:
+    if writer.term != NO_TERM:
+        return None
+    return StateError(
+        f"the writer on {writer.host} has left state store {remote.store.where}, so the log there is outdated; "
+        f"name its new store with `assent store use WHERE`, or else {_ACCEPT}",
+        code="store-left",
+    )
 
 
 def _append_takeover(
@@ -123,14 +159,26 @@ def _last_writer(download: Download) -> WriterRecord:
     return download.writers[-1]
 
 
-def _install(remote: Remote, download: Download, *, is_writer: bool) -> None:
+def _install(remote: Remote, download: Download, progress: Progress, *, is_writer: bool) -> None:
     """Replace the log and store the new role. After a crash in between, `take_log` does both again."""
     datadir, writer = remote.datadir, _last_writer(download)
     term = writer.term if is_writer else b""
     role = LocalRole(Role.BEHIND, remote.writer.cluster_id, term, writer.host, os.urandom(8))
     write_role(datadir, role)
     download.install()
+    _adopt(remote, progress, is_writer=is_writer)
     # A process that began in between may have read the old log.
     write_role(
         datadir, replace(role, role=Role.WRITER if is_writer else Role.STANDBY, generation=os.urandom(8))
     )
+
+
+def _adopt(remote: Remote, progress: Progress, *, is_writer: bool) -> None:
+    with opened(remote.datadir, "client") as party:
+        reset_derived(party)
+        if is_writer:
+            apply_acts(party)
+            try:
+                complete_log(party, remote.keys, progress)
+            except ConfigError as error:
+                progress(WebhooksUnsettled(str(error)))

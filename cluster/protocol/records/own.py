@@ -31,6 +31,8 @@ class BehindSign(StrEnum):
     SPEND = "unrecorded-spend"
     REQUEST = "unrecorded-request"
     QUARANTINE = "node-quarantined"
+    STORE_LEFT = "store-left"
+    SET_ASIDE = "records-set-aside"
 
 
 class ClientBehind(Body, frozen=True):

@@ -5,7 +5,10 @@ from __future__ import annotations
 from cluster.protocol.messages.types import Bytes16, Bytes32, Note
 from cluster.protocol.records.log import Body
 
-__all__ = ["WRITER_KINDS", "WriterRecord"]
+__all__ = ["NO_TERM", "WRITER_KINDS", "WriterRecord"]
+
+NO_TERM = bytes(16)
+"""The term with which a writer says that it has left the store."""
 
 
 class WriterRecord(Body, frozen=True):

@@ -117,7 +117,7 @@ def test_a_takeover_whose_answer_was_lost_is_recorded_once(office, faults):
     take_over(office, KEYS)
     act(office, "mine")
     with local_log(office) as log:
-        assert [stored.kind for stored in log.read()] == ["writer", "writer", "label"]
+        assert [stored.kind for stored in log.read()] == ["webhooks", "writer", "writer", "label"]
 
 
 def test_a_takeover_includes_what_the_writer_kept_meanwhile(home, office, faults):

@@ -1,0 +1,173 @@
+"""Turns a client's store on, moves it, rewrites it, and leaves it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import closing, suppress
+
+from msgspec.structs import replace
+
+from assent._client.keeping import role_file, uses_store
+from assent._client.stored_log.comparing import compare
+from assent._client.stored_log.faults import explained
+from assent._client.stored_log.former import record_leaving
+from assent._client.stored_log.own_acts import apply_acts, hold_record
+from assent._client.stored_log.publishing import extend, publish
+from assent._client.stored_log.remote import Remote, last_writer, local_log, upload_lock
+from assent._client.stored_log.role import Role, new_writer, place_of, read_role, standby_text, write_role
+from assent._client.stored_log.taking import take_log
+from assent._client.stored_log.uploading import Uploads
+from assent.events import Progress
+from cluster.errors import ClusterError, Refused, StateError
+from cluster.io.state_store.findings import Code, StoreFault
+from cluster.io.state_store.mark import Mark
+from cluster.io.state_store.mark_file import MARK_NAME, MarkFile
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import fsync_directory
+from cluster.process.config import read_config
+from cluster.process.config_edit import store_state_store
+from cluster.process.party import opened
+from cluster.process.state_mirror import sealer_of
+from cluster.protocol.records.own import BehindSign
+from cluster.protocol.records.table import note
+
+__all__ = ["leave_store", "renew_store", "use_store"]
+
+_START_ANEW = "run `assent store leave`, and then `assent store use` with an empty store"
+
+
+def use_store(remote: Remote, progress: Progress) -> None:
+    """Make `remote` the client's store. If its log has more than the local one, take it and become a standby."""
+    datadir = remote.datadir
+    with explained(remote.store.where):
+        if not uses_store(datadir):
+            _turn_on(remote, progress)
+        elif read_role(datadir).role is Role.WRITER:
+            _move(remote, progress)
+        else:
+            _follow(remote, progress)
+
+
+def renew_store(remote: Remote, confirm: Callable[[int], bool], progress: Progress) -> None:
+    """Rewrite the store from the writer's log. Raise StateError if that would lose a record."""
+    if (role := read_role(remote.datadir)).role is not Role.WRITER:
+        raise StateError(
+            f"{standby_text(role)}; if the writer and the store's log are both lost, {_START_ANEW}",
+            code="not-writer",
+        )
+    with local_log(remote.datadir) as log:
+        log.verify(0, height := log.height)
+    if not confirm(height):
+        raise Refused("the state store was not rewritten; nothing was changed", code="not-confirmed")
+    with upload_lock(remote.datadir), explained(remote.store.where):
+        stored = compare(remote, remote.marks.read().head)
+        if stored.has_more:
+            raise _has_more(remote, is_readable=stored.position is not None)
+        publish(remote, stored.inventory, progress)
+
+
+def leave_store(datadir: DataDir) -> None:
+    """Hold programs and the queue, and turn the store off. This waits for no store and no upload."""
+    with opened(datadir, "client") as party:
+        party.need_roster()
+        apply_acts(party)
+        party.append([hold_record(BehindSign.STORE_LEFT)])
+        if read_role(datadir).role is Role.WRITER and party.config.state_store is not None:
+            record_leaving(datadir, party.store, party.config.state_store)
+        (datadir.path / MARK_NAME).unlink(missing_ok=True)
+        store_state_store(datadir, None)
+        role_file(datadir).unlink(missing_ok=True)
+        fsync_directory(datadir.path)
+
+
+def _turn_on(remote: Remote, progress: Progress) -> None:
+    with upload_lock(remote.datadir):
+        stored = compare(remote, Mark().head)
+        with local_log(remote.datadir) as log:
+            writer = last_writer(log)
+        if stored.position is None:
+            if stored.has_more:
+                raise _has_more(remote, is_readable=False)
+            publish(remote, stored.inventory, progress)
+            return
+        if not stored.has_more and writer is not None and writer.place == place_of(remote.datadir):
+            extend(remote, stored.position, progress)
+            return
+        _switch(remote, Role.BEHIND, Mark())
+    take_log(remote, progress)
+
+
+def _move(remote: Remote, progress: Progress) -> None:
+    """Go on as the writer: in the same store, at its new address, or in another store."""
+    is_same = read_config(remote.datadir).state_store in (None, remote.location)
+    is_proven = not is_same and _confirm_at_present_store(remote)
+    with upload_lock(remote.datadir):
+        if (role := read_role(remote.datadir)).role is not Role.WRITER:
+            raise StateError(standby_text(role), code="not-writer")
+        mark = _present_mark(remote)
+        stored = compare(remote, mark.head)
+        if stored.has_more:
+            if stored.position is None or is_proven:
+                raise _has_more(remote, is_readable=False)
+            _switch(remote, Role.BEHIND, mark)
+        elif not (stored.has_seen or is_proven):
+            if stored.position is None and not is_same:
+                raise StateError(
+                    "the present store does not confirm that this is still the writer, so nothing was changed; "
+                    f"repair it, or {_START_ANEW}",
+                    code="store-unconfirmed",
+                )
+            _switch(remote, Role.WRITER, mark)
+            raise StoreFault(Code.STALE, f"it lacks some of the {mark.head.height:,} confirmed records")
+        elif stored.position is None:
+            publish(remote, stored.inventory, progress)
+        else:
+            extend(remote, stored.position, progress)
+    take_log(remote, progress)
+
+
+def _follow(remote: Remote, progress: Progress) -> None:
+    """Name another store on a standby, whose own log may be damaged."""
+    with upload_lock(remote.datadir):
+        mark = _present_mark(remote)
+        remote.look(mark.head)
+        _switch(remote, read_role(remote.datadir).role, mark)
+    take_log(remote, progress)
+
+
+def _confirm_at_present_store(remote: Remote) -> bool:
+    """Return True if the store in config.yaml takes a write, which shows that nobody has taken over."""
+    with suppress(ClusterError, StoreFault), closing(Remote.open(remote.datadir, remote.keys)) as present:
+        Uploads(remote.datadir).upload(present)
+        return True
+    return False
+
+
+def _present_mark(remote: Remote) -> Mark:
+    location = read_config(remote.datadir).state_store or remote.location
+    return MarkFile(remote.datadir.path, sealer_of(location, remote.keys).owner_tag).read()
+
+
+def _switch(remote: Remote, role: Role, mark: Mark) -> None:
+    datadir = remote.datadir
+    if role is Role.WRITER and (former := read_config(datadir).state_store) and former != remote.location:
+        with local_log(datadir) as log:
+            record_leaving(datadir, log, former)
+            log.append([note(replace(new_writer(datadir), term=read_role(datadir).term))])
+    store_state_store(datadir, remote.location)
+    remote.marks.write(mark)
+    local = replace(read_role(datadir), role=role, cluster_id=remote.writer.cluster_id)
+    write_role(datadir, replace(local, generation=os.urandom(8)))
+
+
+def _has_more(remote: Remote, *, is_readable: bool) -> StateError:
+    advice = (
+        "use the computer that wrote them, or run `assent client take-over` here"
+        if is_readable
+        else f"renew it on the computer that wrote them, or {_START_ANEW}"
+    )
+    return StateError(
+        f"state store {remote.store.where} has records that this log lacks, so nothing was changed; {advice}",
+        code="store-ahead",
+    )

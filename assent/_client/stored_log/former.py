@@ -1,0 +1,94 @@
+"""Tells a store that the writer has left it, so that no standby takes over the outdated log that stays there."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+
+from msgspec import DecodeError, Struct, json
+from msgspec.structs import replace
+
+from assent._client.stored_log.remote import Remote, has_head, local_log, next_records
+from assent._client.stored_log.role import new_writer
+from cluster.errors import ClusterError
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.state_store.config import StoreLocation
+from cluster.io.state_store.findings import StoreFault
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.io.storage.store import Store
+from cluster.process.config import Config, parse_config, write_config
+from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
+from cluster.process.state_mirror import where_of
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.records.log import Head
+from cluster.protocol.records.table import note
+from cluster.protocol.records.writers import NO_TERM
+
+__all__ = ["close_former", "record_leaving"]
+
+
+class _Former(Struct, frozen=True):
+    """A store, as the text of a config.yaml, and the local log's head after the record of leaving it."""
+
+    config: str
+    height: int
+    hash: bytes
+
+
+def record_leaving(datadir: DataDir, log: Store, location: StoreLocation) -> None:
+    """Record that the writer leaves a store, which `close_former` then tells. Hold the client's lock."""
+    head = log.append([note(replace(new_writer(datadir), term=NO_TERM))])
+    config = write_config(Config("client", "former", datadir.network, state_store=location)).decode()
+    others = [former for former in _read(datadir) if former.config != config]
+    _write(datadir, [*others, _Former(config, head.height, head.hash)])
+
+
+def close_former(datadir: DataDir, keys: Keys) -> list[str]:
+    """Upload to each former store up to the record of leaving it. Return those that have not confirmed this."""
+    untold = []
+    for former in _read(datadir):
+        try:
+            location = parse_config(former.config, str(_file(datadir))).state_store
+        except SettingsError:
+            continue
+        if location is None:
+            continue
+        try:
+            # No standby can take over a store that is empty or damaged.
+            with closing(Remote.open(datadir, keys, location)) as remote, suppress(StoreFault):
+                _upload(remote, Head(former.height, former.hash))
+            with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+                _write(datadir, [other for other in _read(datadir) if other != former])
+        except (ClusterError, OSError):
+            untold.append(where_of(location))
+    return untold
+
+
+def _upload(remote: Remote, end: Head) -> None:
+    position, _ = remote.look(Head())
+    while position.end.height < end.height:
+        with local_log(remote.datadir) as log:
+            if not (has_head(log, position.end) and has_head(log, end)):
+                return  # another writer has the store
+            records = next_records(log, position.end.height)
+        position = remote.append(position, records[: end.height - position.end.height])
+    remote.store.put_objects([])  # an earlier write may be visible without being replicated
+
+
+def _read(datadir: DataDir) -> list[_Former]:
+    with suppress(ClusterError, DecodeError, UnicodeError):
+        return json.decode(read_private(_file(datadir)), type=list[_Former])
+    return []
+
+
+def _write(datadir: DataDir, formers: Sequence[_Former]) -> None:
+    if formers:
+        write_private(_file(datadir), json.encode(formers))
+    else:
+        _file(datadir).unlink(missing_ok=True)
+
+
+def _file(datadir: DataDir) -> Path:
+    return datadir.path / "state-store.former"

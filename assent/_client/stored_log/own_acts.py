@@ -1,0 +1,156 @@
+"""Finds the acts in a log that is about to be set aside, and keeps them in force when this directory writes again."""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from assent._client.stored_log.remote import last_writer
+from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
+from cluster.errors import ClusterError
+from cluster.io.state_store.mark import Mark
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.process.party import Party
+from cluster.protocol.records.journal import AddressRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, MissedSpend
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    InvoiceRecord,
+    Origin,
+    PaymentKind,
+    PaymentRecord,
+    Role,
+    StopReason,
+    StopRecord,
+)
+from cluster.protocol.records.table import note, read
+from cluster.protocol.records.tokens import TokenRevokedRecord
+from policy.profile.wording import sats, shown
+
+__all__ = ["apply_acts", "hold_record", "list_acts"]
+
+
+def hold_record(sign: BehindSign) -> Record:
+    """Return the record that holds programs and open payments in all wallets."""
+    return note(ClientBehind(time.time_ns() // 1_000_000, sign))
+
+
+def list_acts(datadir: DataDir, new: Store, mark: Mark) -> bool:
+    """Add to the list what only the local log has. Return False if `new` has all of it. Hold the client's lock."""
+    acts: list[Act] = []
+    try:
+        with Store.open(datadir.database) as old:
+            heights = range(1, min(old.height, new.height) + 1)
+            common = bisect_left(heights, True, key=lambda height: old.hash_at(height) != new.hash_at(height))
+            if common == old.height:
+                return False
+            acts.extend(_acts_after(old, common, mark))
+            acts.extend(_unexplained_spends(old, new, common))
+    except (ClusterError, ValueError):
+        if not mark.known:  # otherwise the store had to confirm every payment
+            acts.append(Act(ActKind.HOLD, "something unknown, since its own log was damaged", _now_ms()))
+    known = {(act.text, act.at_ms): act for act in (*read_acts(datadir), *acts)}
+    write_acts(datadir, list(known.values()))
+    return True
+
+
+def apply_acts(party: Party) -> None:
+    """Repeat the listed stops and revocations in the new log. Hold the programs for all that cannot be repeated."""
+    acts = read_acts(party.datadir)
+    if not (due := [act for act in acts if not act.is_applied]):
+        return
+    stops, has_doubt = _repeatable(party.store, [act for act in due if act.kind is ActKind.STOP])
+    records = [*stops, *(act.record for act in due if act.kind is ActKind.REVOCATION and act.record)]
+    if has_doubt or any(act.kind in (ActKind.PAYMENT, ActKind.HOLD) for act in due):
+        records.append(hold_record(BehindSign.SET_ASIDE))
+    party.append(records)
+    write_acts(party.datadir, [replace(act, is_applied=True) for act in acts])
+
+
+def _acts_after(old: Store, common: int, mark: Mark) -> Iterator[Act]:
+    """A payment or an address counts only if it could leave: without a store, or with the store's confirmation."""
+    is_alone = not mark.known or last_writer(old) is None
+    for height, record in enumerate(old.read(common), common):
+        if act := _act_of(record, has_left=is_alone or height < mark.head.height):
+            yield replace(act, since=common)
+
+
+def _unexplained_spends(old: Store, new: Store, common: int) -> Iterator[Act]:
+    """A standby is held by every spend of the writer that it sees. Only those that the store lacks too still count."""
+    spends = (read(record) for record in old.read(common) if record.kind == "missed-spend")
+    missed = {spend.txid: spend.at_ms for spend in spends if isinstance(spend, MissedSpend)}
+    for record in new.read(common) if missed else ():
+        if isinstance(entry := read(record), AttemptRecord | MissedSpend):
+            missed.pop(entry.txid, None)
+    for at_ms in missed.values():
+        yield Act(ActKind.HOLD, "held the programs for a spend that no log has", at_ms)
+
+
+def _act_of(record: Record, *, has_left: bool) -> Act | None:
+    entry = read(record)
+    match entry:
+        case PaymentRecord(kind=PaymentKind.RESCUE | PaymentKind.REFUND):
+            return Act(ActKind.RESCUE, f"started the {entry.kind} {entry.id.hex()[:12]}", entry.at_ms)
+        case PaymentRecord() if has_left and entry.origin is not Origin.CHAIN:
+            return Act(ActKind.PAYMENT, _payment_text(entry), entry.at_ms)
+        case StopRecord(reason=StopReason.WITHDRAW | StopReason.CANCEL):
+            attempt = f"transaction {entry.txid.hex()[:12]} of " if entry.txid else ""
+            text = f"stopped {attempt}payment {entry.payment.hex()[:12]}"
+            return Act(ActKind.STOP, text, entry.at_ms, record, entry.payment)
+        case AttemptRecord(role=Role.CANCEL):
+            text = f"drafted a transaction that cancels payment {entry.payments[0].hex()[:12]}"
+            return Act(ActKind.STOP, text, entry.at_ms, record, entry.payments[0])
+        case TokenRevokedRecord():
+            return Act(ActKind.REVOCATION, f"revoked token {entry.id.hex()[:12]}", entry.at_ms, record)
+        case DevicesAllowed(is_chosen=True, may_act=False):
+            return Act(ActKind.REVOCATION, "let other devices only read", entry.at_ms, record)
+        case ClientBehind() if entry.sign not in (BehindSign.SPEND, BehindSign.REQUEST):
+            return Act(ActKind.HOLD, f"held the programs ({entry.sign})", entry.at_ms)
+        case AddressRecord() if has_left:
+            return Act(ActKind.HOLD, f"handed out the address with index {entry.index}", entry.at_ms)
+        case InvoiceRecord() if has_left:
+            return Act(ActKind.HOLD, f"made the invoice {entry.payment_hash.hex()[:12]}", entry.at_ms)
+    return None
+
+
+def _payment_text(payment: PaymentRecord) -> str:
+    total_sats = sum(output.sats for output in payment.outputs)
+    facts = [sats(total_sats) if total_sats else payment.kind.value]
+    if payment.key:
+        facts.append(f"key {shown(payment.key, 128)}")
+    if payment.note:
+        facts.append(f"note {shown(payment.note, 60)}")
+    return f"made payment {payment.id.hex()[:12]} ({', '.join(facts)})"
+
+
+def _repeatable(log: Store, stops: Sequence[Act]) -> tuple[list[Record], bool]:
+    """Return the stops of payments that are as they were, and whether another writer has gone on with any other.
+
+    Such a payment may be in a batch or signed by now, and a stop would then wrongly call it unpaid.
+    """
+    since = {act.payment: act.since for act in reversed(stops)}
+    untouched, advanced, stopped = set[bytes](), set[bytes](), set[bytes]()
+    for height, record in enumerate(log.read() if stops else ()):
+        if not record.kind.startswith("payment"):
+            continue
+        entry = read(record)
+        named = (getattr(entry, "id", b""), getattr(entry, "payment", b""))
+        grouped = (*getattr(entry, "payments", ()), *getattr(entry, "members", ()))
+        for payment in since.keys() & {*named, *grouped}:
+            if height < since[payment]:
+                untouched.add(payment)
+            elif isinstance(entry, StopRecord) and not entry.txid:
+                stopped.add(payment)
+            else:
+                advanced.add(payment)
+    untouched -= advanced | stopped
+    return [act.record for act in stops if act.record and act.payment in untouched], bool(advanced - stopped)
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,77 @@
+"""Keeps a client's login away from the nodes' copies. A standby's thief could damage one, and so stop that node."""
+
+from __future__ import annotations
+
+from typing import Protocol, runtime_checkable
+
+from assent._client.members.known import node_beside
+from assent._client.stored_log.remote import Remote
+from assent._device.stores.events import Caution
+from assent.events import Progress
+from cluster.errors import ConfigError
+from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, VssLocation
+from cluster.io.storage.files import read_private
+from cluster.process.config import read_config
+
+__all__ = ["check_client_login", "check_separate", "has_login", "warn_of_shared_directory"]
+
+
+@runtime_checkable
+class _WithRoles(Protocol):
+    def store_ids(self) -> tuple[str, ...]: ...
+
+    def reaches_other_roles(self) -> bool: ...
+
+
+def has_login(location: StoreLocation) -> bool:
+    """Return True if the location has a login that does not derive from its user's seed."""
+    if isinstance(location, VssLocation):
+        return location.token_file is not None
+    return isinstance(location, PostgresLocation)
+
+
+def check_separate(node: StoreLocation | None, client: StoreLocation | None) -> None:
+    """Raise ConfigError if a node and a client would use one login."""
+    if (login := _login(node)) is not None and login == _login(client):
+        raise _shared("the node and the client would share one login")
+
+
+def check_client_login(remote: Remote) -> None:
+    """Raise ConfigError if the client's login is known to reach anything but its own log."""
+    if (node := node_beside(remote.datadir)) is not None:
+        check_separate(read_config(node).state_store, remote.location)
+    store, where = remote.store, remote.store.where
+    if isinstance(store, _WithRoles):
+        if store.reaches_other_roles():
+            raise _shared(f"the login of {where} administers the server or reaches other roles")
+        if set(store.store_ids()) - {remote.writer.sealer.store_id}:
+            raise _shared(f"the login of {where} holds the records of another member or cluster")
+
+
+def warn_of_shared_directory(remote: Remote, progress: Progress) -> None:
+    """Warn if the node on this device keeps its copy in the client's directory, which has no logins."""
+    node = node_beside(remote.datadir)
+    other, own = None if node is None else read_config(node).state_store, remote.location
+    if isinstance(other, DirectoryLocation) and isinstance(own, DirectoryLocation) and other.path == own.path:
+        progress(
+            Caution(
+                f"a standby that writes to {own.path} can damage the node's copy there; "
+                "move that with `assent store use OTHER --only node`"
+            )
+        )
+
+
+def _login(location: StoreLocation | None) -> object:
+    if isinstance(location, PostgresLocation):
+        settings = location.parsed().settings
+        return settings["user"], settings["host"], settings["port"]
+    if isinstance(location, VssLocation) and location.token_file and location.token_file.exists():
+        return location.url, read_private(location.token_file).strip()
+    return None
+
+
+def _shared(cause: str) -> ConfigError:
+    return ConfigError(
+        f"{cause}, so a standby could damage a node's copy; give the client an ordinary login of its own",
+        code="state-store-shared",
+    )

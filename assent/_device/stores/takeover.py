@@ -1,0 +1,102 @@
+"""Makes a standby the writer, and gets its wallets ready."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from msgspec import Struct
+
+from assent._client.held_programs import Hold, hold_of
+from assent._client.keeping import NotKept, keep_all, unlock_store
+from assent._client.members.known import node_beside
+from assent._client.payments.missed_requests import ask_for_missed
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent._client.stored_log.remote import Remote, last_writer, local_log
+from assent._client.stored_log.role import Role, place_of, read_role
+from assent._client.stored_log.taking import take_over
+from assent._client.stored_log.uploading import Uploads
+from assent._device.stores.client_store import ClientStore
+from assent._device.stores.events import Caution, Step
+from assent.events import Progress
+from cluster.errors import ClusterError
+from cluster.io.state_store.findings import StoreFault
+from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import process_at
+from cluster.process.party import opened
+from cluster.protocol.keys.seed import Keys
+
+__all__ = ["NO_NODE", "TookOver", "catch_up_wallets", "take_over_client"]
+
+NO_NODE = Caution(
+    "there is no node beside this client, so as the writer it does not learn of `assent member suspend`, and "
+    "serves a stolen device until that is removed; prefer a standby on a computer with a node"
+)
+
+
+class TookOver(Struct, frozen=True):
+    """This directory is the writer of `client`. `previous` is the host that was, or None if nothing has changed."""
+
+    client: str
+    previous: str | None
+    records: int
+    has_node: bool
+    service_running: bool
+    held: tuple[Hold, ...]
+
+
+def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: bool = False) -> TookOver:
+    """Make this directory the writer, with the store's log. This can be repeated."""
+    datadir, previous = client.datadir, None
+    with client.connected() as remote:
+        if not _is_sound_writer(remote):
+            progress(Step(f"taking the client's log from {remote.store.where}"))
+            previous = take_over(remote, progress, accepts_loss=accepts_loss).host
+    unlock_store(datadir, client.keys)
+    catch_up_wallets(datadir, client.keys, progress)
+    try:
+        keep_all(datadir, fresh=True)
+    except NotKept as error:
+        if error.code != "store-pending":
+            raise
+        progress(Caution(str(error)))
+    with opened(datadir, "client") as party:
+        wallets = wallets_of_client(party)
+        return TookOver(
+            client=party.config.name,
+            previous=previous,
+            records=party.store.height,
+            has_node=node_beside(datadir) is not None,
+            service_running=bool(process_at(datadir.control_socket)),
+            held=tuple(hold for wallet_id in wallets.by_id if (hold := hold_of(wallets, wallet_id))),
+        )
+
+
+def catch_up_wallets(datadir: DataDir, keys: Keys | None, progress: Progress) -> None:
+    """Index the log and scan the chain. With `keys`, also hold the client if the cluster knows later requests."""
+    with opened(datadir, "client") as party:
+        wallets = wallets_of_client(party)
+        for name, entry in wallets.wallets.items():
+            progress(Step(f"wallet {name}: indexing its payments and scanning the chain"))
+            try:
+                with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
+                    wallet.sync()
+                    if keys is not None:
+                        ask_for_missed(ClientSession(progress, party, keys, wallets), wallet)
+                    wallet.online()
+            except ClusterError as error:
+                progress(Caution(f"wallet {name} is not up to date yet: {error}"))
+
+
+def _is_sound_writer(remote: Remote) -> bool:
+    """Return True if the store takes this directory's log as the writer's, so that none of it need be set aside."""
+    if read_role(remote.datadir).role is not Role.WRITER:
+        return False
+    with suppress(ClusterError, StoreFault):
+        with local_log(remote.datadir) as log:
+            log.verify(0, log.height)
+            writer = last_writer(log)
+        Uploads(remote.datadir).upload(remote)
+        return writer is not None and writer.place == place_of(remote.datadir)
+    return False

@@ -1,0 +1,26 @@
+"""Sends the everyday commands of a standby beside a node to the writer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from assent._client.stored_log.relaying import relaying_node
+from cluster.io.storage.datadir import DataDir
+
+if TYPE_CHECKING:
+    from assent.cli.call import Call
+
+__all__ = ["acting_party"]
+
+_RELAYED = frozenset({"balance", "history", "payees", "payments", "receive", "pay", "bump", "cancel"})
+"""The commands that a node's device sends to the writer."""
+
+
+def acting_party(call: Call, client: DataDir) -> DataDir:
+    """Return the node beside a standby if it relays this command, unless --datadir names the standby itself."""
+    context = click.get_current_context(silent=True)
+    is_relayed = context is not None and context.command_path.partition(" ")[2] in _RELAYED
+    is_named = DataDir.locate(call.datadir, client.network).path == client.path
+    return (relaying_node(client) if is_relayed and not is_named else None) or client

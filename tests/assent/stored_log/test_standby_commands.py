@@ -1,0 +1,101 @@
+"""`client standby` gives another computer only the client, and `client take-over` goes on there with all it knew."""
+
+import pytest
+from worlds.damage import altered
+from worlds.standbys import Computers
+
+from assent._client.service_config import read_service_config, service_file
+from assent._client.tokens.tokens import TokenStore
+from assent._device.stores.client_store import ClientStore
+from assent._device.stores.takeover import take_over_client
+from assent.events import ignore
+from cluster.io.storage.files import write_private
+from cluster.process.party import unseal_seed
+
+SECRET = "whsec_" + "A" * 32
+SERVICE = f"""\
+http: 18733
+batch_every: 5min
+notify:
+  - command: [/usr/local/bin/page]
+webhooks:
+  - url: https://shop.example/hooks
+    secret: {SECRET}
+"""
+
+
+@pytest.fixture
+def at(tmp_path, monkeypatch, capsys):
+    return Computers(tmp_path, monkeypatch, capsys)
+
+
+def test_a_standby_goes_on_with_the_same_token_keys_and_settings(at):
+    write_private(service_file(at.client("client")), SERVICE.encode())
+    at.with_standby()
+    token = at("client", "token", "create", "shop", "--scope", "read")["token"]
+    indexes = [at.index("client", key) for key in "ab"]
+    at("office", "receive", fails="not-writer")
+    took = at.take_over("office")
+    assert (took["held"], took["has_node"], "no node beside" in at.said) == ([], False, True)
+    assert at.index("office", "b") == indexes[1]
+    assert TokenStore(at.client("office"), at.home.world.keys["client"]).authenticate(token).name == "shop"
+    settings = read_service_config(at.client("office"))
+    assert (settings.http.port, settings.batch_every_s, settings.notify) == (18733, 300, ())
+    assert settings.webhooks == read_service_config(at.client("client")).webhooks
+    assert at.take_over("office")["previous"] is None
+    at("client", "receive", fails="not-writer")
+
+
+def test_the_file_is_sealed_and_bad_input_leaves_nothing(at):
+    at("client", "client", "standby", "--out", "file", fails="no-state-store")
+    at("client", "store", "use", "store")
+    words, file = at.hand_over(), at.root / "handover"
+    assert unseal_seed(at.client("client"), b"correct horse").expose() not in file.read_bytes()
+    at("client", *words, fails="datadir-exists")
+    at("office", *words, "--store", "other", fails="store-empty")
+    at("office", "client", "standby", fails="conflicting-options")
+    at("office", *words, "--code-file", "bad", fails="wrong-standby-code")
+    at("office", "client", "standby", "pass", "--code-file", "code", fails="not-a-standby-file")
+    file.write_bytes(altered(file.read_bytes(), 100))
+    at("office", *words, fails="wrong-standby-code")
+    assert not (at.root / "office").exists()
+    at.take_over("node0", fails="wrong-role")
+
+
+def test_a_standby_beside_a_node_shares_its_passphrase(at):
+    at.home.lay_down()
+    at("client", "store", "use", "store")
+    words = at.hand_over()
+    at("node0", *words, passphrase=("--passphrase-file", "bad"), fails="wrong-passphrase")
+    assert at("node0", *words) == at("node0", *words)
+    at("node0", "passphrase", "--new-passphrase-file", "bad", "--kdf-memory", "19")
+    assert at("node0", "client", "take-over", passphrase=("--passphrase-file", "bad"))["has_node"]
+
+
+@pytest.mark.parametrize("name", ["client", "office"])
+def test_a_takeover_needs_no_local_log(at, name):
+    at.with_standby()
+    indexes = [at.index("client", key) for key in "ab"]
+    at.client(name).database.write_bytes(b"damaged" * 1000)
+    assert not at.take_over(name)["held"]
+    assert at.index(name, "b") == indexes[1]
+
+
+def test_a_store_that_lacks_what_the_standby_has_seen_is_taken_only_with_a_hold(at):
+    at("client", "store", "use", "store")
+    at.copy("store", "old")
+    at.index("client", "a")
+    at("office", *at.hand_over())
+    at.copy("old", "store")
+    at.take_over("office", fails="store-stale")
+    assert at.take_over("office", "--accept-loss")["held"][0]["reason"] == "records-set-aside"
+    assert "address" in at.unsettled("office")[0]["text"]
+
+
+def test_of_two_takeovers_at_once_the_loser_stays_a_standby(at):
+    at.with_standby()("branch", *at.hand_over())
+    branch = ClientStore(at.client("branch"), lambda datadir: unseal_seed(datadir, b"correct horse"))
+    at.faults.before_writes.append(lambda: take_over_client(branch, ignore))
+    at.take_over("office", fails="takeover-lost")
+    at("office", "receive", fails="not-writer")
+    at("branch", "receive")
