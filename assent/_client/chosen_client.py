@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from cluster.errors import ConfigError, PeerError, UsageError
+from cluster.errors import ConfigError, PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.members.device_members import client_name
@@ -18,7 +18,6 @@ __all__ = [
     "RelayError",
     "choose_client",
     "chosen_client",
-    "client_to_choose",
     "relay_failure",
     "request_for",
     "serving_client",
@@ -41,16 +40,6 @@ def chosen_client(datadir: DataDir) -> str:
     if not (name := read_file(file).decode(errors="replace").strip()):
         raise ConfigError(f"{file} is empty; run `assent client use NAME` again", code="no-serving-client")
     return name
-
-
-def client_to_choose(roster: Roster, typed: str) -> str:
-    """Return the name of the client called `typed`, or of the one on that node's computer. Raise UsageError if none."""
-    for name in (typed, client_name(typed)):
-        if clients_called(roster, name):
-            return name
-    raise UsageError(
-        f"no client is called '{shown(typed, 40)}'; see `assent member list`", code="unknown-member"
-    )
 
 
 def choose_client(datadir: DataDir, name: str) -> None:

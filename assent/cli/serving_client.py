@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.chosen_client import choose_client, client_to_choose, serving_client
+from assent._client.chosen_client import choose_client, serving_client
 from assent._client.client_device import reject_node, reject_viewer
 from assent._client.device_access import DeviceAccess, allow_devices, device_access
 from assent._client.keeping import keep, unlock_store
@@ -12,6 +12,7 @@ from assent._client.members.boards import known_board
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
+from cluster.devices.client_choice import client_to_choose
 from cluster.errors import ConfigError, Refused, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import opened

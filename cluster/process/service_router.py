@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from queue import Empty, SimpleQueue
@@ -26,6 +27,9 @@ __all__ = ["ServiceRouter"]
 ACKNOWLEDGE_S = 5.0
 ANSWER_S = 50
 
+OFFER_LOOKS, _LOOK_EVERY_S = 20, 0.1
+"""How long a call waits for a service that is still connecting, as it is after each change of members."""
+
 
 class ServiceRouter:
     """Calls wallet services for a coordinator. `call` blocks, so it runs in the thread of a device's request."""
@@ -45,7 +49,7 @@ class ServiceRouter:
             raise unknown_device()
         name = addressee_of(request, self._roster)
         failure: ClusterError = _not_running()
-        for service in self._services(name):
+        for service in self._awaited_services(name):
             try:
                 return service(request)
             except Waiting:
@@ -60,6 +64,13 @@ class ServiceRouter:
             if not is_harmless(request):
                 break
         raise failure
+
+    def _awaited_services(self, name: str) -> list[Callable[[bytes], bytes]]:
+        for _ in range(OFFER_LOOKS):
+            if services := list(self._services(name)):
+                return services
+            time.sleep(_LOOK_EVERY_S)
+        return []
 
     def _services(self, name: str) -> Iterator[Callable[[bytes], bytes]]:
         """Yield the services to try. One that runs elsewhere has taken over, which the local one may not know yet."""

@@ -270,3 +270,14 @@ def test_a_cancellation_of_other_coins_is_not_confirmed(partner):
     )
     assert partner("cancel", rent, fails=4)["error"]["code"] == "cancel-unverified"
     assert {payment["status"] for payment in partner("payments")["payments"]} == {"broadcast"}
+
+
+def test_the_owner_names_the_client_that_this_computer_asks(partner):
+    assert partner("client", "use", "nobody", "--yes", fails=2)["error"]["code"] == "unknown-member"
+    assert partner("client", "use") == partner("client", "use", "client", "--yes") == {"client": "client"}
+    file = partner.pocket.home.datadir.path / "chosen-client"
+    file.write_text(file.read_text().replace("client", "removed"))
+    try:
+        assert partner(*RENT, fails=7)["error"]["code"] == "no-serving-client"
+    finally:
+        file.unlink()

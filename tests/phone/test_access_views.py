@@ -179,3 +179,13 @@ def test_only_one_window_holds_the_share_and_a_new_address_needs_a_yes(new, look
     other.press("Use it here")
     other.at("home")
     new.phone.sees("Assent continues in another window")
+
+
+def test_the_phone_shows_its_client_and_asks_for_the_name_of_another(new, looked):
+    as_member(new)
+    new.server.worker.acts["client"] = lambda: {"client": "home-client"}
+    new.phone.run(GO % "client")
+    new.phone.reads("home-client")
+    new.phone.press("Use this computer")
+    new.phone.reads("as the list of members shows it")
+    looked(new.phone, "client")

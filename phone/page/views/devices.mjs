@@ -87,7 +87,8 @@ export async function devices(app) {
       status.heads?.peers.map((peer) => device(app, peer)),
       rows(
         status.policies?.length === 0 && app.has("change") && row(t("devices.give-rules"), "", () => app.go("change")),
-        app.has("moved") && row(t("devices.moved"), "", () => app.go("moved"))),
+        app.has("moved") && row(t("devices.moved"), "", () => app.go("moved")),
+        app.has("client") && row(t("client.title"), "", () => app.go("client"))),
       (door || release) && details(facts([[t("devices.door"), door], [t("devices.release"), release && el("code", {}, release.match(/.{8}/g).join(" "))]])),
     ],
   };

@@ -1,9 +1,10 @@
 // The views for joining, unlocking and recovery, by name. Only the phone has them.
 import { admission } from "./admission.mjs";
+import { client } from "./client.mjs";
 import { join } from "./join.mjs";
 import { locked } from "./locked.mjs";
 import { moved } from "./moved.mjs";
 import { paper } from "./paper.mjs";
 import { recover } from "./recover.mjs";
 
-export const JOINING_VIEWS = { admission, join, locked, moved, paper, recover };
+export const JOINING_VIEWS = { admission, client, join, locked, moved, paper, recover };

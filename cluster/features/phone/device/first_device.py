@@ -20,6 +20,7 @@ from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Wanted,
     Wish,
+    addressed_to,
     read_result,
     write_phone_request,
 )
@@ -32,6 +33,8 @@ from cluster.protocol.requests.wallet_payloads import (
     PriceShown,
     TransactionShown,
 )
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.serving_client import clients_called, default_client
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -40,9 +43,11 @@ if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
     from cluster.features.phone.device.person import PhonePerson
 
 __all__ = [
+    "CLIENT",
     "Facts",
     "FirstDevice",
     "OverviewRecord",
+    "client_of",
     "fields_of",
     "overview_facts",
     "payment_facts",
@@ -56,6 +61,9 @@ MOVES = "moves/"
 
 PRICE = "price"
 """The storage key of the first device's last `PriceShown`."""
+
+CLIENT = "client"
+"""The storage key of the name of the client that the owner has chosen."""
 
 _UNREADABLE = "a device of this cluster"
 """Part of the text with which every release rejects a request that it cannot decode. Gateways send no codes."""
@@ -160,8 +168,20 @@ class FirstDevice:
         return next((each.moves for each in wallets if each.wallet == wallet.charter.name), ())
 
     def _question(self, wallet: Wallet, wish: Wish) -> bytes:
-        request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish)
-        return write_phone_request(request, self.running.identity, self.running.roster)
+        roster = self.running.roster
+        client = client_of(self.journal, roster)
+        if not clients_called(roster, client):
+            raise PeerError(
+                "this phone does not know which computer keeps the payments; name it under Devices",
+                code="no-serving-client",
+            )
+        request = addressed_to(PhoneRequest(wallet.wallet_id, self.world.random(16), wish), client, roster)
+        return write_phone_request(request, self.running.identity, roster)
+
+
+def client_of(journal: Journal, roster: Roster) -> str:
+    """Return the name of the one client whose answers this phone accepts, or "" if its owner must name one."""
+    return journal.things.get(CLIENT, b"").decode() or default_client(roster)
 
 
 def payment_facts(payment: PaymentShown) -> Facts:

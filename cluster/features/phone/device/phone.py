@@ -20,6 +20,7 @@ from cluster.features.phone.device.device import (
     stored_roster,
     unsealed,
 )
+from cluster.features.phone.device.first_device import CLIENT, client_of
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost, called
 from cluster.features.phone.device.keygen import generate_key
 from cluster.features.phone.device.node import PhoneNode
@@ -234,6 +235,20 @@ class Phone(PhoneSetup):
             if things[COORDINATOR] != running.running.coordinator:
                 await running.running.restart()
         return {"door": where}
+
+    async def client(self) -> Facts:
+        """Return the name of the client whose wallet service this phone asks."""
+        return {"client": client_of(self.journal, self._need_running().roster)}
+
+    async def use_client(self, name: str, secret: bytes) -> Facts:
+        """Ask another client's wallet service from now on, and accept only its answers."""
+        from cluster.devices.client_choice import client_to_choose
+
+        self._unsealed(secret).wipe()
+        await self.journal.commit(
+            things={CLIENT: client_to_choose(self._need_running().roster, name).encode()}
+        )
+        return await self.client()
 
     async def lock(self) -> Facts:
         """Drop all decrypted secrets. The page then terminates the worker."""

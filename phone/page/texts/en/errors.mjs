@@ -11,6 +11,7 @@ export default {
   "error.malformed-reply": "The answer of {first} could not be verified, so it was ignored. Try again.",
   "error.backend-unreachable": "Your wallet cannot reach the Bitcoin network. Check the connection of {first}.",
   "error.never-synced": "Your wallet has not reached the Bitcoin network yet. Check the connection of {first}.",
+  "error.reads-only": "The computer that keeps the payments lets this device only look. Its owner can allow more.",
   "error.not-a-payer": "This device is not allowed to send from this wallet. Send it from {first}.",
   "error.intent-needed": "This needs a new signed intent, which this app cannot make, so use the terminal where the payment was made.",
   "error.member-suspended": "This device is suspended, so it can only look.",

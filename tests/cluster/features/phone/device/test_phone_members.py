@@ -17,7 +17,9 @@ from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.phone.device.phone import Phone
 from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.requests.phone_requests import write_result
 from cluster.protocol.requests.subject import request_number
+from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
 POLICY = FRIENDS + "change: {cooldown: 48h}\n"
 TREASURER = ("treasurer",)
@@ -185,3 +187,27 @@ def test_a_phone_does_not_take_a_computers_invitation():
     host = InvitedHost(MemberWorld(POLICY), Vacancy((Seat("client", "dora"),)))
     with raises_code(ClusterError, "wrong-role"):
         asyncio.run(Phone(host, [], {}, READY).look(f"#j={host.invitation}"))
+
+
+def test_a_phone_believes_another_client_only_once_its_owner_has_named_it(seated):
+    world, phone = seated("node1", FRIENDS)
+    world.vote(world.propose_members("node0", world.edits(world.newcomer("web", "client"))), "node2")
+    world.settle(6_000)
+
+    def answered_by(client):
+        async def carry(question):
+            return write_result(Token(bytes(16)), question, world.seats[client].identity)
+
+        service = phone.phone.paying._first
+        assert service.running.roster.client(world.key(client))
+        service.carry = carry
+        return phone.does(service.ask(world.wallet, GetToken(), Token))[0]
+
+    with pytest.raises(ClusterError):
+        phone.does(phone.phone.use_client("web", b""))
+    for believed, other in (("client", "web"), ("web", "client")):
+        assert answered_by(believed) == world.key(believed)
+        with raises_code(PeerError, "malformed-reply"):
+            answered_by(other)
+        assert phone.does(phone.phone.use_client(other, SECRET)) == {"client": other}
+        phone.open()

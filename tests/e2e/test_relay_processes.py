@@ -1,0 +1,113 @@
+"""Devices reach a real wallet service through either of two coordinators, wherever that service runs."""
+
+import os
+import shutil
+
+import pytest
+from e2e.test_people_processes import POLICY
+from e2e.warm import WarmCluster
+from worlds.waiting import eventually
+
+from assent._client.relayed.connection import RelayError, ServiceConnection
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from cluster.errors import Refused
+from cluster.protocol.requests.wallet_payloads import GetToken, Token
+
+pytestmark = pytest.mark.slow
+
+RELEASE_14 = os.environ.get("ASSENT_RELEASE_14", "")
+NODES = dict.fromkeys(("home", "branch"), POLICY)
+PARTIES = {
+    "kdf_memory_mib": 19,
+    "people": dict.fromkeys(("ann", "ben"), ("treasurer",)),
+    "spares": ("relay",),
+}
+
+
+class FirstDevice:
+    """Puts the client's folder beside the first coordinator's, as on the device that ran `assent start`."""
+
+    def datadir(self, name):
+        return self.root / {CLIENT: "client", COORDINATOR: "coordinator"}.get(name, name)
+
+
+class Cluster(FirstDevice, WarmCluster):
+    pass
+
+
+def set_up(cluster):
+    cluster.create()
+    cluster.accept_roster(by_command=False)
+    cluster.start(COORDINATOR, "relay", *cluster.nodes)
+    cluster.make_wallet("vault", 2)
+    serve(cluster, CLIENT)
+
+
+def serve(cluster, name):
+    service = cluster.running[name] = cluster.begin(name, "service", "run")
+    assert service.stdout.readline()
+
+
+def token_for_branch(cluster):
+    """Ask for more than a read, and return `granted` or the error's code."""
+    try:
+        ServiceConnection.open(cluster.node("branch").datadir, "vault").ask(GetToken(), Token)
+    except (RelayError, Refused) as error:
+        return error.code
+    return "granted"
+
+
+def ann_is_answered(cluster):
+    return cluster.run("ann", "payments", "rent", passphrase=True).facts["error"]["code"] == "unknown-payment"
+
+
+def test_devices_follow_the_service_to_another_machine_and_outlive_the_first_coordinator(tmp_path):
+    with Cluster(tmp_path / "c", NODES, approves_by_command=False, **PARTIES) as cluster:
+        set_up(cluster)
+        assert token_for_branch(cluster) == "granted"
+        cluster.stop(CLIENT)
+        shutil.copytree(cluster.datadir(CLIENT), cluster.datadir("standby"))
+        shutil.copy(cluster.root / f"{CLIENT}.passphrase", cluster.root / "standby.passphrase")
+        assert token_for_branch(cluster) == "service-not-running"
+
+        serve(cluster, CLIENT)
+        serve(cluster, "standby")
+        assert cluster.run("standby", "client", "allow").need()["access"] == "payments"
+        cluster.run("standby", "client", "allow", "reads", passphrase=True).need()
+        eventually(lambda: token_for_branch(cluster) == "reads-only")  # the old service would grant it
+
+        cluster.stop(CLIENT, COORDINATOR, kill=True)
+        assert token_for_branch(cluster) == "reads-only"
+        assert ann_is_answered(cluster)
+        cluster.stop("relay")
+        cluster.start("relay")
+        eventually(lambda: token_for_branch(cluster) == "reads-only")
+
+
+class MixedCluster(FirstDevice, LocalCluster):
+    upgraded = frozenset()
+
+    def program(self, name):
+        return super().program(name) if name in self.upgraded else [RELEASE_14]
+
+    def upgrade(self, name):
+        self.upgraded |= {name}
+        if name in self.running:
+            self.stop(name)
+            serve(self, name) if name == CLIENT else self.start(name)
+
+
+@pytest.mark.skipif(not RELEASE_14, reason="runs with ASSENT_RELEASE_14=PATH, the `assent` of release 14")
+@pytest.mark.parametrize(
+    "order",
+    [(CLIENT, "branch", "ann", "relay", COORDINATOR), (COORDINATOR, "relay", "ann", "branch", CLIENT)],
+)
+def test_calls_are_answered_while_one_machine_after_another_is_upgraded(tmp_path, order):
+    with MixedCluster(tmp_path / "c", NODES, approves_by_command=False, **PARTIES) as cluster:
+        set_up(cluster)
+        for name in order:
+            cluster.upgrade(name)
+            eventually(lambda: token_for_branch(cluster) == "granted")
+            assert ann_is_answered(cluster)
+        cluster.stop(COORDINATOR)
+        eventually(lambda: token_for_branch(cluster) == "granted")

@@ -1,0 +1,105 @@
+"""A client answers only the calls that are meant for it, and only reads until its owner allows more."""
+
+import shutil
+
+import pytest
+from worlds.btcd import MINER
+from worlds.counter import Counter
+from worlds.homely import PASS
+from worlds.pairings import raises_code
+from worlds.two_offices import Offices
+
+from assent._client.device_access import device_access, record_gateway_access
+from assent.events import ignore
+from assent.service.devices import DeviceRequests
+from cluster.errors import Refused, StateError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.process.config import Config, write_config
+from cluster.process.gateway_config import GatewayConfig
+from cluster.process.party import opened
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.invoice_payloads import QuoteSource
+from cluster.protocol.requests.phone_requests import (
+    PhoneRequest,
+    Result,
+    addressed_to,
+    read_result,
+    write_phone_request,
+)
+
+RENT = payloads.DraftTransfer((payloads.Payee(MINER, 30_000),), rate_kvb=2_000)
+
+
+class Service(Counter):
+    """A wallet service that gets its calls from a coordinator on another machine."""
+
+    def restart(self):
+        self.devices = DeviceRequests(
+            ignore, self.datadir, self.world.keys["client"], lambda: self.world.roster
+        )
+
+    def answer(self, question):
+        return read_result(self.devices.submit(question).result(), question, self.world.roster, Result)[1]
+
+    def allow(self, *words, fails=0):
+        return self.pocket("client", "allow", *words, *PASS, fails=fails)
+
+
+@pytest.fixture
+def service(tmp_path, monkeypatch, capsys):
+    return Service(Offices(tmp_path, monkeypatch, capsys).pocket)
+
+
+def test_a_client_that_took_no_calls_answers_only_reads_until_its_owner_allows_more(service):
+    assert service(payloads.GetOverview(5)).funds.available_sats > 0
+    for wish in (
+        RENT,
+        payloads.GetToken(),
+        payloads.DraftCancel("rent"),
+        QuoteSource("a@localhost", 1, None),
+    ):
+        with raises_code(Refused, "reads-only"):
+            service(wish)
+    assert service.pocket("client", "allow", "payments", fails=2)["error"]["code"] == "passphrase-required"
+    assert service.allow("payments", "--payer", "nobody", fails=2)["error"]["code"] == "unknown-member"
+    assert service.allow("payments", "--payer", "node1") == {"access": "payments", "payers": ["node1"]}
+    assert service(RENT).psbt
+    with raises_code(Refused, "not-a-payer"):
+        service(RENT, "node2")
+
+
+def test_copies_of_a_call_draft_once_and_pay_once_and_are_never_refused_with_a_signature(service):
+    service.allow("payments")
+    draft = service.question(RENT)
+    assert service.answer(draft).token == service.answer(draft).token
+    confirm = service.question(payloads.ConfirmDraft(service.answer(draft).token))
+    paid = service.answer(confirm).payment.id
+    service.restart()
+    assert service.answer(confirm).payment.id == paid
+    assert [payment.id for payment in service(payloads.GetOverview(5)).payments] == [paid]
+    for narrower in (("reads",), ("payments", "--payer", "node2")):
+        service.allow(*narrower)
+        service.restart()
+        assert service.devices.submit(confirm).exception().code == "reads-only"
+
+
+def test_a_service_answers_no_call_that_is_meant_for_another_client(service):
+    roster, node = service.world.roster, service.world.seats["node1"].identity
+    unnamed = PhoneRequest(service.pocket.wallet.wallet_id, bytes(16), payloads.GetOverview(5))
+    for request in (unnamed, addressed_to(unnamed, roster.clients[1].name, roster)):
+        with raises_code(StateError, "not-running"):
+            service.devices.submit(write_phone_request(request, node, roster)).result()
+
+
+def test_the_gateways_payers_bind_the_client_on_a_machine_without_that_coordinator(service):
+    coordinator = DataDir(service.datadir.root.with_name("coordinator"), "regtest")
+    coordinator.path.mkdir(0o700, parents=True)
+    config = Config("coordinator", "coord", "regtest", door=GatewayConfig("127.0.0.1:1", payers=("node1",)))
+    write_private(coordinator.config_file, write_config(config))
+    with opened(service.datadir, "client") as party:
+        record_gateway_access(party)
+        height = party.store.height
+        record_gateway_access(party)
+        shutil.rmtree(coordinator.root)
+        assert (device_access(party), party.store.height) == ((True, ("node1",)), height)
