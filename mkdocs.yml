@@ -84,6 +84,7 @@ nav:
           - guides/recover.md
           - guides/stolen-device.md
           - guides/restore-a-device.md
+          - guides/reach-the-wallet.md
           - guides/resume-a-client.md
           - guides/all-devices-lost.md
           - guides/a-restored-disk.md

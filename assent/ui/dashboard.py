@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 
 from msgspec import json, to_builtins
 
+from assent._client.chosen_client import chosen_client
 from assent._client.client_device import first_client
 from assent._client.members.boards import known_board
 from assent._client.records import wallets_of_client
@@ -84,7 +85,8 @@ class Dashboard:
         own = None if self._client is None else OwnService(self._client, progress)
         self._service: Service = own or treasurer or NodeRelay(datadir)
         first = first_client(known_board(datadir).roster)
-        self._first_device = "" if first is None else first.name.removesuffix("-client")
+        serving = chosen_client(datadir) or ("" if first is None else first.name)
+        self._first_device = serving.removesuffix("-client")
         self._may_send, self._progress = config.role in ("node", "client"), progress
         device = None if not self._may_send else config.name if own is None else HERE
         self._passphrases = Passphrases(datadir, beside if has_client else None)
