@@ -32,6 +32,7 @@ from cluster.protocol.records.payments import (
     SettledRecord,
     StopRecord,
     SwapProviderRecord,
+    SwapTakenRecord,
 )
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
@@ -66,6 +67,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | AnswersRecord
         | AppRequestRecord
         | SwapProviderRecord
+        | SwapTakenRecord
         | IntentRecord
         | RenewedRecord
         | StopRecord

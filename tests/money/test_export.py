@@ -121,7 +121,7 @@ def test_a_deposit_and_a_bumped_payment_to_two_payees(pocket):
     assert set(signers) < {node.name for node in pocket.home.world.roster.nodes}
     for file in CLIENT.path.glob("coins-*"):
         file.unlink()
-    assert books(pocket)[1]["approvers"] == ", ".join(signers)
+    assert books(pocket)[1]["approvers"] == ", ".join([*signers, person])
 
 
 def test_cancellations_consolidations_payments_to_ourselves_and_sweeps(pocket):

@@ -1,6 +1,7 @@
 """A provider's status is shown wherever a swap is, and decides nothing."""
 
 import json
+import shutil
 import socket
 import ssl
 from pathlib import Path
@@ -12,8 +13,9 @@ from money.test_swap_witnesses import as_release_2, listed, locked, printed, ser
 from worlds.certificates import certificate
 from worlds.provider import Provider
 from worlds.socks import proxy
-from worlds.stripped import strip
+from worlds.stripped import copy_of, replace_log, strip
 
+from assent._client.backups.swaps import clients_swaps, give_client
 from chain.source import ChainTx
 from cluster.errors import NoQuorum
 from cluster.io.storage.datadir import DataDir
@@ -244,3 +246,18 @@ def test_a_stripped_client_still_asks_the_provider(pocket, provider):
     strip(DataDir(Path("client"), "regtest"))
     provider.says("1", "swap.expired")
     assert listed(pocket)["provider_status"] == "swap.expired"
+
+
+def test_a_stripped_client_knows_a_swap_that_it_took_from_a_backup(pocket, provider, tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(".", tmp_path / "own"))
+    datadir = DataDir(Path("client"), "regtest")
+    before = copy_of(datadir)
+    locked(pocket, provider)
+    terms = clients_swaps(pocket.wallet, datadir)
+    replace_log(datadir, before)
+    strip(datadir)
+    assert not pocket("swap", "list")["swaps"]
+    give_client(terms, pocket.wallet, datadir)
+    pocket("balance")
+    strip(datadir)
+    assert listed(pocket)["state"] == "locked"

@@ -63,12 +63,12 @@ def records_of_swaps(swaps: list[bytes], wallet: Wallet, at_ms: int) -> Iterator
 
 def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
     """Add encoded Lightning swaps from a backup to a client's wallet database, so that the client can refund them."""
+    from assent._client.payment_state.swaps import take_swaps
     from cluster.io.walletdb.database import WalletDb
-    from cluster.io.walletdb.swaps import Swaps
 
     if swaps:
         with WalletDb.opened(datadir, wallet) as database:
-            Swaps(database).take(swaps)
+            take_swaps(database, swaps)
 
 
 def clients_swaps(wallet: Wallet, datadir: DataDir) -> list[bytes]:

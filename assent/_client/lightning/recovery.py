@@ -7,12 +7,13 @@ from collections import Counter
 
 from msgspec import Struct
 
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.swaps import take_swaps
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
 from cluster.errors import PeerError
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.swaps import Swaps
 from cluster.process.device_connection import now
 
 __all__ = ["RecoveredSwaps", "recover_swaps"]
@@ -35,7 +36,8 @@ def recover_swaps(client: ClientSession, wallet_name: str, wait_s: float) -> Rec
     # If two invoices have the same output, the first is kept, so start with the one that more nodes report.
     votes = Counter(terms for page in search.told.values() for terms in dict.fromkeys(reversed(page)))
     with WalletDb.opened(client.party.datadir, wallet) as book:
-        added = Swaps(book).take(terms for terms, _ in votes.most_common())
+        added = take_swaps(book, (terms for terms, _ in votes.most_common()))
+        Ledger(book, wallet.wallet_id, client.party, client.progress).record_facts()
     silent = sorted(map(roster.name_of, search.waiting))
     if len(silent) == len(search.told) and not votes:
         raise PeerError(

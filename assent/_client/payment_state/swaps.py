@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.model import Lockup, Payment
-from assent._client.payment_state.unrecorded import recorded_provider
+from assent._client.payment_state.tables import TABLES
+from assent._client.payment_state.unrecorded import Fact, lay_out_facts, note_fact, recorded_provider
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.protocol.records.payments import PaymentKind
@@ -14,7 +16,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, PsbtRefused, Spend, read_spend
 from taproot.swap_fields import may_have_swap
 
-__all__ = ["has_unfinished_swaps", "load_lockups", "restore_swaps", "unconfirmed_lockup_sats"]
+__all__ = ["has_unfinished_swaps", "load_lockups", "restore_swaps", "take_swaps", "unconfirmed_lockup_sats"]
 
 
 def load_lockups(swaps: Swaps, payment: Payment) -> tuple[Lockup, ...]:
@@ -55,13 +57,26 @@ def unconfirmed_lockup_sats(book: WalletDb, swaps: Swaps) -> int:
 
 def has_unfinished_swaps(book: WalletDb, swaps: Swaps) -> bool:
     """Return True if a swap may need a refund some day, also one that the next sync will restore."""
-    return swaps.may_need_refund() or bool(book.rows("SELECT 1 FROM swap_psbt LIMIT 1"))
+    query = "SELECT 1 FROM swap_psbt UNION ALL SELECT 1 FROM unrestored_swap LIMIT 1"
+    return swaps.may_need_refund() or bool(book.rows(query))
+
+
+def take_swaps(book: WalletDb, encoded_terms: Iterable[bytes]) -> list[StoredSwap]:
+    """Act as `Swaps.take`, and make the records of the new swaps due."""
+    swaps = Swaps(book)
+    book.lay_out(TABLES)
+    lay_out_facts(book)
+    with book.writing() as db:
+        added = swaps.take(encoded_terms)
+        for offer in added:
+            note_fact(db, Fact.SWAP_TAKEN, offer.script, is_due=True)
+    return added
 
 
 def restore_swaps(
     book: WalletDb, index: PaymentIndex, swaps: Swaps, wallet: Wallet, *, is_synced: bool
 ) -> None:
-    """Store the swaps that newly indexed PSBTs fund or refund, so that they survive the loss of the database.
+    """Store the swaps that newly indexed records fund, refund or name, so that they survive the loss of the database.
 
     A regtest chain is often started again, so there this waits for a sync, and skips the swaps of other chains.
     """
@@ -76,6 +91,11 @@ def restore_swaps(
                 if not is_regtest or _is_of_this_chain(book, swaps, spend):
                     _restore(book, index, swaps, spend, is_own=is_own)
             db.execute("DELETE FROM swap_psbt WHERE height = ?", (height,))
+    for script, terms in book.rows("SELECT script, terms FROM unrestored_swap ORDER BY rowid"):
+        with book.writing() as db:
+            if not is_regtest or book.rows("SELECT 1 FROM tx WHERE instr(raw, ?) LIMIT 1", script):
+                swaps.take([terms])
+            db.execute("DELETE FROM unrestored_swap WHERE script = ?", (script,))
 
 
 def _is_of_this_chain(book: WalletDb, swaps: Swaps, spend: Spend) -> bool:

@@ -44,6 +44,7 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
     SwapProviderRecord,
+    SwapTakenRecord,
 )
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
@@ -219,7 +220,7 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
             doubts.index_missed(db, entry, body)
         case PaymentReleased():
             doubts.index_released(db, entry)
-        case AnswersRecord() | AppRequestRecord() | SwapProviderRecord():
+        case AnswersRecord() | AppRequestRecord() | SwapProviderRecord() | SwapTakenRecord():
             index_fact(db, entry)
         case LabelRecord():
             index_label(db, entry)

@@ -1,7 +1,7 @@
 """Facts that reach the wallet database first, and become records in the commit of the wallet's next ones.
 
-They are the answers to signing requests, apps' requests to pay, and the providers of swaps. A fact that is *due* gets
-a commit of its own if no other comes before it is reported.
+They are the answers to signing requests, apps' requests to pay, swaps' providers, and swaps from elsewhere. A fact
+that is *due* gets a commit of its own if no other comes before it is reported.
 """
 
 from __future__ import annotations
@@ -17,7 +17,13 @@ from msgspec.structs import astuple
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import Answers, AnswersRecord, AppRequestRecord, SwapProviderRecord
+from cluster.protocol.records.payments import (
+    Answers,
+    AnswersRecord,
+    AppRequestRecord,
+    SwapProviderRecord,
+    SwapTakenRecord,
+)
 
 __all__ = [
     "Fact",
@@ -34,13 +40,15 @@ __all__ = [
 _TABLES = """
 BEGIN IMMEDIATE;
 CREATE TABLE IF NOT EXISTS swap_provider (script BLOB PRIMARY KEY, url TEXT, id TEXT) STRICT;
+CREATE TABLE IF NOT EXISTS unrestored_swap (script BLOB PRIMARY KEY, terms BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS unrecorded_fact (kind INTEGER, ref ANY, seen_ms INTEGER, is_due INTEGER,
     PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
 INSERT OR IGNORE INTO unrecorded_fact
     SELECT 0, txid, 0, 1 FROM payment_attempt WHERE verdicts IS NOT NULL UNION ALL
     SELECT 0, payment, 0, 1 FROM channel_payment WHERE verdicts IS NOT NULL UNION ALL
     SELECT 1, key, at_ms, 1 FROM app_request UNION ALL
-    SELECT 2, script, 0, 1 FROM swap WHERE provider <> '';
+    SELECT 2, script, 0, 1 FROM swap WHERE provider <> '' UNION ALL
+    SELECT 3, script, 0, 1 FROM swap WHERE provider = '' AND preimage = x'';
 COMMIT;
 """
 
@@ -68,6 +76,7 @@ class Fact(IntEnum):
     ANSWERS = 0
     APP_REQUEST = 1
     SWAP_PROVIDER = 2
+    SWAP_TAKEN = 3
 
 
 def lay_out_facts(book: WalletDb) -> None:
@@ -113,6 +122,9 @@ def records_of_facts(book: WalletDb, now_ms: int, most: int = _AT_ONCE) -> list[
             answers.append(Answers(ref, seen_ms, tuple(map(astuple, verdicts_in(stored))), bool(is_delayed)))
         elif kind == Fact.APP_REQUEST:
             records.append(AppRequestRecord(seen_ms, ref))
+        elif kind == Fact.SWAP_TAKEN:
+            (terms,) = next(iter(book.rows("SELECT terms FROM swap WHERE script = ?", ref)), (b"",))
+            records.append(SwapTakenRecord(now_ms, ref, terms))
         else:
             url, provider_id = next(iter(book.rows(_PROVIDER, ref)), ("", ""))
             records.append(SwapProviderRecord(now_ms, ref, url, provider_id))
@@ -121,7 +133,9 @@ def records_of_facts(book: WalletDb, now_ms: int, most: int = _AT_ONCE) -> list[
     return records
 
 
-def index_fact(db: Connection, entry: AnswersRecord | AppRequestRecord | SwapProviderRecord) -> None:
+def index_fact(
+    db: Connection, entry: AnswersRecord | AppRequestRecord | SwapProviderRecord | SwapTakenRecord
+) -> None:
     """Apply a record of the log."""
     match entry:
         case AnswersRecord():
@@ -133,6 +147,9 @@ def index_fact(db: Connection, entry: AnswersRecord | AppRequestRecord | SwapPro
         case SwapProviderRecord():
             db.execute("REPLACE INTO swap_provider VALUES (?, ?, ?)", (entry.script, entry.url, entry.id))
             _mark_recorded(db, Fact.SWAP_PROVIDER, entry.script)
+        case SwapTakenRecord():
+            db.execute("REPLACE INTO unrestored_swap VALUES (?, ?)", (entry.script, entry.terms))
+            _mark_recorded(db, Fact.SWAP_TAKEN, entry.script)
 
 
 def recorded_provider(book: WalletDb, script: bytes) -> tuple[str, str]:

@@ -326,6 +326,13 @@ class SwapProviderRecord(Body, frozen=True):
     id: Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_-]{0,128}\Z")]
 
 
+class SwapTakenRecord(Body, frozen=True):
+    """A swap was taken from the nodes or a backup, so no PSBT in this log has the terms that its refund needs."""
+
+    script: bytes
+    terms: bytes
+
+
 class WebhooksRecord(Body, frozen=True):
     """All webhooks from now on, with their secrets and subscriptions, sealed once for each key of the client."""
 
@@ -336,6 +343,7 @@ FACT_KINDS: dict[str, type[Body]] = {
     "payment-answers": AnswersRecord,
     "app-request": AppRequestRecord,
     "swap-provider": SwapProviderRecord,
+    "swap-taken": SwapTakenRecord,
 }
 """The stored names of the records whose facts reach the wallet database first."""
 
