@@ -49,7 +49,8 @@ def treasurer_reads(page, client, absent):
     for command, key in (("balance", "available_sats"), ("history", "history")):
         eventually(lambda: page.facts(command, "ann").get(key) == page.facts(command, client)[key])  # noqa: B023
     for payment in page.facts("payments", "ann")["payments"]:
-        assert "approve" in page.run(f"explain {payment['id']}", "ann")
+        verdict = "approves" if payment["status"] == "confirmed" else "refuses"
+        assert verdict in page.run(f"explain {payment['id']}", "ann")
     assert page.facts("coins", "ann")["coins"]
     shown = page.facts("policy show", "ann")
     assert shown["missing"] == [{"node": absent, "reason": "no-answer"}]
@@ -177,4 +178,6 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     page.let_pass(9 * HOUR_S + 60)
     chain.see(r"block \d+: ")
     page.until(page.take("payments")[0], "desk", r"confirmed.* 300_000_000sat")
+    assert "list `payroll`" in treasurer_reads(page, "desk", "cold")
+    assert "approve" in page.run("explain ID", "ann")
     assert page.left == []

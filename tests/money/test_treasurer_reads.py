@@ -47,7 +47,7 @@ def ann(counter, monkeypatch, capsys):
     world, package = counter.world, "assent._client.approver"
     connected = nullcontext((Connection(world, "ann"), world.roster))
     monkeypatch.setattr(f"{package}.approver.approver_connection", lambda *_: connected)
-    for module in ("reading", "policies", "service"):
+    for module in ("reading", "policies"):
         monkeypatch.setattr(f"{package}.{module}.now", lambda: world.now)
     for name in ("reading.call_service", "service.call_service"):
         monkeypatch.setattr(f"{package}.{name}", lambda connection, wallet_id, wish: counter(wish, "ann"))

@@ -185,6 +185,7 @@ def test_wrong_passphrases_are_slowed_down_and_a_proof_expires(asking):
         ({"act": "holdings", "wallet": "other", "fresh": True}, "unknown-wallet"),
         ({"act": "draft", "wallet": "", "to": MINER, "amount": "500.000 sat"}, "invalid-amount"),
         ({"act": "payment-link", "wallet": "", "index": 5_000}, "invalid-field"),
+        ({"act": "node-policies", "wallet": ""}, "not-in-dashboard"),
         ({"act": "ask", "request": {"do": "freeze"}}, "not-in-dashboard"),
     ],
 )

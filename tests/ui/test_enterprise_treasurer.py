@@ -24,8 +24,6 @@ pytestmark = [
     pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
 ]
 
-ON_DESK = "read the balance, history and payments on desk"
-
 
 def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path, stack):  # noqa: F811
     devices = PageDevices(tmp_path, commands_under(PAGE, "The enterprise policies"), stack)
@@ -52,16 +50,25 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
     finds_what_waits(devices, "0 of 2 treasurers")
     advised = devices.until("pending", "security", r"number: .*`assent (payments.*?)`")[1]
     assert devices.called["NUMBER"] in devices.run(advised, "desk")
-    assert ON_DESK in devices.run("payments", "ann", 7)
+    devices.until("payments", "ann", "300_000_000sat")
     devices.run("approve ID", "ann")
     devices.run("approve ID", "operations", WAITS)
     devices.run("approve ID --number NUMBER", "security", WAITS)
 
     _, ben = dashboard("ben")
-    for place, view in (("Coins", "coins"), ("Payees", "payees"), ("Overview", "home")):
+    for place, view, text in (
+        ("Coins", "coins", "Held for a payment"),
+        ("History", "history", "Mining reward"),
+        ("Payees", "payees", "list payroll"),
+        ("Rules", "node-rules", "Rules of security"),
+        ("Overview", "home", "Available to send"),
+    ):
         ben.press(place)
         ben.at(view)
-        ben.reads(ON_DESK)
+        ben.reads(text)
+        if view in ("payees", "node-rules"):
+            ben.reads("cold did not answer")
+            look(ben, f"treasurer-{view}")
         assert "first device" not in ben.text and "out of date" not in ben.text
     ben.press("Review")
     ben.reads("Address new to this device")
@@ -74,7 +81,6 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
     desk, ann = dashboard("ann")
     ann.reads("The approvals of ann and ben no longer count")
     assert "Approved by" not in ann.text and desk("condition")["waiting"] == 1
-    ann.reads(ON_DESK)
     look(ann, "lapsed")
     ann.press("Review")
     ann.reads("Your earlier approval no longer counts")

@@ -13,7 +13,16 @@ from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["ApproverReader"]
+__all__ = ["ApproverReader", "fetch_wallets"]
+
+
+def fetch_wallets(connection: PersonConnection) -> list[Wallet]:
+    """Return the wallets that this device has verified. Raise PeerError if no coordinator lists them."""
+    person = connection.person
+    connection.send(person.look(set(), now(), os.urandom(32)))
+    if not connection.wait(lambda: person.is_loaded, LOOK_S):
+        raise PeerError(connection.silence, code="coordinator-unreachable")
+    return list(person.wallets.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,11 +35,7 @@ class ApproverReader:
     @classmethod
     def open(cls, connection: PersonConnection, name: str) -> ApproverReader:
         """Look up the wallet `name`, or the only one. Raise PeerError if no coordinator lists the wallets."""
-        person = connection.person
-        connection.send(person.look(set(), now(), os.urandom(32)))
-        if not connection.wait(lambda: person.is_loaded, LOOK_S):
-            raise PeerError(connection.silence, code="coordinator-unreachable")
-        return cls(connection, called(name, person.wallets.values()))
+        return cls(connection, called(name, fetch_wallets(connection)))
 
     def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Send a request that only reads, and return the answer. Raise the service's error, or PeerError."""

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import os
-
-from assent._client.approver.approver import LOOK_S
 from assent._client.approver.calling import call_service
+from assent._client.approver.reading import fetch_wallets
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.views import info_of
 from cluster.admin.facts import called
 from cluster.errors import PeerError, UsageError
-from cluster.process.device_connection import PersonConnection, now
+from cluster.process.device_connection import PersonConnection
 from cluster.protocol.requests.phone_requests import expect
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED, GetPayments, PaymentList
 from policy.profile.wording import shown
@@ -31,16 +29,12 @@ def read_payments(
         UsageError: there is no such payment.
         PeerError: the wallet service does not answer.
     """
-    person = connection.person
     unknown = UsageError(
         f"there is no payment with the id, txid or key '{shown(name, 128)}'", code="unknown-payment"
     )
     if len(name) > _MAX_NAME_CHARS or not name.isprintable():
         raise unknown
-    connection.send(person.look(set(), now(), os.urandom(32)))
-    if not connection.wait(lambda: person.is_loaded, LOOK_S):
-        raise PeerError(connection.silence, code="coordinator-unreachable")
-    known = list(person.wallets.values())
+    known = fetch_wallets(connection)
     for each in known if name and not wallet else [called(wallet, known)]:
         wish = GetPayments(name, min(most, MAX_LISTED), sync=not name)
         try:
