@@ -13,7 +13,7 @@ from assent._client import holdings
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.books.export import csv_lines
 from assent._client.channels import overview as channel_overview
-from assent._client.channels.invoices import invoices
+from assent._client.channels.invoices import handing_out, invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
@@ -24,6 +24,7 @@ from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
 from assent._client.held_programs import check_not_held
 from assent._client.holdings import Balance, HistoryEntry, Utxo
+from assent._client.keeping import uses_store
 from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
@@ -252,13 +253,13 @@ class Wallet(WalletAccess):
         self._prepare()
         with self._connected("create invoices") as (client, wallet):
             wish = InvoiceWish(amount_msat, note, life_s, key, description_hash)
-            return invoices.create_invoice(client, wallet, wish)[0]
+            return handing_out.create_and_keep(client, wallet, wish)[0]
 
     def cancel_invoice(self, invoice: str) -> OwnInvoice:
         """Cancel the invoice with this key or payment hash. Raise AlreadyPaid, or Waiting if it is being paid."""
         check_type(str, invoice=invoice)
         with self._connected("cancel invoices") as (client, wallet):
-            return invoices.cancel_invoice(client, wallet, invoice)
+            return handing_out.cancel_and_keep(client, wallet, invoice)
 
     def invoice(self, invoice: str, *, wait_s: float | None = None) -> OwnInvoice:
         """Return the invoice with this key or payment hash as stored, or raise UsageError (`unknown-invoice`).
@@ -268,10 +269,10 @@ class Wallet(WalletAccess):
         check_type(str, invoice=invoice)
         if wait_s is None:
             with self._opened() as wallet:
-                return invoices.find_invoice(wallet, invoice)
+                return handing_out.once_kept(wallet, invoices.find_invoice(wallet, invoice))
         check_seconds(wait_s=wait_s)
         with self._connected("ask about invoices") as (client, wallet):
-            return invoices.wait_for_invoice(client, wallet, invoice, wait_s)
+            return handing_out.once_kept(wallet, invoices.wait_for_invoice(client, wallet, invoice, wait_s))
 
     def invoices(self, most: int = 20) -> tuple[OwnInvoice, ...]:
         """Return the newest `most` stored invoices, newest first. The wallet service keeps their status fresh."""
@@ -279,7 +280,7 @@ class Wallet(WalletAccess):
         if most < 0:
             raise ValueError("most must not be negative")
         with self._opened() as wallet:
-            return invoices.list_invoices(wallet, most)
+            return handing_out.only_kept(wallet, invoices.list_invoices(wallet, most))
 
     def connect_app(
         self,
@@ -475,7 +476,8 @@ class Wallet(WalletAccess):
         check_seconds(wait_s=wait_s)
         wish = LoopWish(sats, provider, channel, max_fee_msat, max_cost_sats)
         order = Order(PaymentKind.INVOICE, key=key, front_end="python")
-        self._prepare()
+        if uses_store(self._datadir) and all(loop.key != key for loop in self.loop_outs()):
+            self._prepare()  # a repeat may have to raise a claim's fee, which never waits for the store
         with self._connected("loop out") as (client, wallet):
             command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
             return follow_loop_out(command, start_loop_out(command, wish, order)[0])

@@ -31,6 +31,7 @@ _FOR_THE_WRITER = frozenset(
         "wallet move",
         "wallet take",
         "token create",
+        "invoice create",
         "channel open",
         "channel setup",
         "channel loop-out",

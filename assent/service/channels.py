@@ -103,7 +103,8 @@ class ChannelWorker:
             self._look_at = time.monotonic() + _LOOK_EVERY_S
             self._withdraw_suspended()
         version = self._ledger.book.version()
-        if arrived or is_due or version != self._version or self._line.inbox.has_verdicts:
+        has_news = bool(arrived) or self._line.inbox.has_verdicts or self._payments.gate.has_opened()
+        if has_news or is_due or version != self._version:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
             self._prover.step()
@@ -122,6 +123,8 @@ class ChannelWorker:
 
     def rests_until(self) -> float:
         """Return the monotonic time until which only a message, a new record or a commit can make a step due."""
+        if self._payments.gate.is_waiting:  # the store's answer changes no watched file
+            return 0.0
         channels = self._ledger.index.channels
         is_open = bool(channels.requested()) or next(channels.waiting_tokens(), None) is not None
         must_look = is_open or self._payments.has_calls or log_stamp(self._datadir) != self._indexed

@@ -8,6 +8,7 @@ import math
 import shutil
 import time
 from contextlib import contextmanager
+from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -136,7 +137,11 @@ def lay_down_client(cluster, name, root, patch):
 
 def keys_of(cluster, name):
     identity = cluster.seats[name].identity
-    return SimpleNamespace(identity=lambda: identity, transport=lambda: SimpleNamespace(secret=b""))
+    return SimpleNamespace(
+        identity=lambda: identity,
+        transport=lambda: SimpleNamespace(secret=b""),
+        state_store_key=lambda purpose: sha256(identity.public + purpose.encode()).digest(),
+    )
 
 
 class Purse:

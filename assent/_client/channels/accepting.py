@@ -17,6 +17,7 @@ from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer, parse_address
 from assent._client.channels.reserve import reserve_sats
+from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from cluster.errors import PeerError, Refused, UsageError, one_line
 from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels, OfferRule
@@ -95,6 +96,7 @@ def accept_channels(
     taker = Taker(None if invitation.peer is None else invitation.peer.node_id, we_fund=False)
     if needs_book(link, status, client.keys.identity().public, size, taker):
         check_can_deal(client, link, status, size)
+    keep(client.party, fresh=True)
     asked = _request(link, status, invitation)
     status = ensure_book(client, link, _change(link, asked), size, taker)
     account, address = _account(link, status), "" if invitation.peer else asked.address

@@ -18,6 +18,7 @@ from assent._client.channels.events import BookProgressed
 from assent._client.channels.host_link import HostLink, older_coordinator, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent._client.channels.mainnet import check_dealer
+from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from assent.events import Event, Progress
 from cluster.errors import ConfigError, Misbehaviour, PeerError, Refused, StateError, UsageError
@@ -216,6 +217,7 @@ def reserve_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -
 
 def deal_and_upload(client: ClientSession, link: HostLink, status: Status, size: BookSize) -> BookInfo:
     """Give the host one more book: one whose upload was interrupted, or else a new one."""
+    keep(client.party, fresh=True)  # the book's copy belongs on the writer
     group, datadir, progress = group_of(link.wallet), client.party.datadir, client.progress
     copies, bits = BookCopies(datadir, link.wallet.wallet_id), allowed_bits(status, size)
     for path in _unsent(client, link, status, bits):

@@ -18,6 +18,7 @@ from assent._client.channels.following import Follower, step_s
 from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.host_search import known_host
+from assent._client.channels.kept import keep_ledger
 from assent._client.channels.listing import find_channel
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.fees import Fee, choose_rate
@@ -70,11 +71,12 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
     collect_signatures(client, wallet)  # a funding that was approved meanwhile can no longer be cancelled
     try:
         with host_link(client, wallet.known.wallet) as link:
-            return _close_anywhere(link, wallet, closing)
+            info = _close_anywhere(link, wallet, closing)
     except ClusterError as error:
         if error.code in HOST_AWAY | {"unknown-channel"} and (
             freed := _withdraw_held(wallet, closing.prefix)
         ):
+            keep_ledger(wallet.ledger, fresh=True)
             raise type(error)(
                 f"the coins of channel {freed} are free again, but {error}", code=error.code
             ) from None
@@ -87,6 +89,9 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
         ) from None
     finally:
         close_stopped_requests(client, wallet)
+    if info.phase is ChannelPhase.FAILED and info.we_fund and not info.confirmations:
+        keep_ledger(wallet.ledger, fresh=True)  # the result says that the funding is withdrawn
+    return info
 
 
 def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> Channel:

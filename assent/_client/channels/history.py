@@ -9,6 +9,7 @@ from enum import Enum, auto
 from sqlite3 import Connection
 from typing import Any
 
+from assent._client.channels.kept import indexed_height, is_kept_to, keep_ledger
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.invoices import is_channel_final
 from assent._client.payment_state.ledger import Ledger
@@ -43,6 +44,8 @@ class HistoryUpkeep:
         self._ledger, self._line = ledger, line
         self._call: HostCall | None = None
         self._told: list[tuple[Any, ...]] = []
+        self._height: int | None = None
+        """While the results in `_told` wait for the state store, a height of the log that includes them."""
         self._look_at = 0.0
 
     def step(self) -> None:
@@ -61,16 +64,27 @@ class HistoryUpkeep:
     def run_once(self, timeout_s: float) -> None:
         """Do one batch of each, for a client without a service. Raise ClusterError if the host does not answer."""
         delete_old(self._ledger)
-        if (asks := self._untold()) is not None:
+        asks = self._untold()
+        if self._height is not None:
+            keep_ledger(self._ledger)
+            asks = self._untold()
+        if asks is not None:
             self._take(self._line.ask(asks, timeout_s))
 
     def _untold(self) -> ConfirmBooked | None:
         query = "SELECT number, id, is_invoice, at_ms FROM untold_booking ORDER BY number LIMIT ?"
-        rows = self._told = self._ledger.book.rows(query, MAX_BATCH)
+        if self._height is None:
+            self._told = self._ledger.book.rows(query, MAX_BATCH)
+        rows = self._told
         if not rows or (len(rows) < MAX_BATCH and self._ledger.now_ms() - rows[0][3] < WAIT_MS):
             return None
         if not self._line.has_greeted:
             return None
+        # The host may delete what it is told of, and a standby could then never learn it.
+        self._height = self._height or indexed_height(self._ledger)
+        if not is_kept_to(self._ledger, self._height):
+            return None
+        self._height = None
         return ConfirmBooked(
             tuple(row[1] for row in rows if not row[2]), tuple(row[1] for row in rows if row[2])
         )

@@ -14,6 +14,7 @@ from assent._client.channels.events import ChannelProgressed, ChannelVerified, O
 from assent._client.channels.following import Follower, step_s
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
+from assent._client.channels.kept import keep_ledger
 from assent._client.channels.opening_errors import opening_error
 from assent._client.channels.preparing import Opening, Preparation
 from assent._client.channels.results import Channel, ChannelPhase, short_id
@@ -165,6 +166,7 @@ class _Opener:
             asked = OpenChannel(
                 node_id, address, self.opening.amount_sats, wallet.next_change(wallet.ledger.state())
             )
+            keep_ledger(wallet.ledger, fresh=True)  # a deposed writer must not use up a book
             status = link.demand(Request(asked), _NOT_OPENED, channel_id, _REQUEST_LIFE_MS)
         status = self._await(link, channel_id, status, {ChannelPhase.NEGOTIATING})
         channel = status.state.channel(channel_id)
@@ -219,6 +221,7 @@ class _Opener:
         """Show the host the held transaction, verify the certified exit, and only then add the instruction."""
         wallet, channel_id = self.command.wallet, self.funding.channel_id(payment_id)
         unsigned = _unsigned(load(wallet, payment_id)[1].attempts[-1].record)
+        keep_ledger(wallet.ledger)  # the commitments are signed for this transaction alone
         try:
             status = link.ask()
             if (info := link.channel(status, channel_id)) is None or not info.has_exit:

@@ -8,12 +8,16 @@ from contextlib import contextmanager
 import click
 from msgspec.structs import asdict
 
+from assent._client.channels.invoices.handing_out import (
+    cancel_and_keep,
+    create_and_keep,
+    once_kept,
+    only_kept,
+)
 from assent._client.channels.invoices.invoices import (
     InvoiceStatus,
     InvoiceWish,
     OwnInvoice,
-    cancel_invoice,
-    create_invoice,
     find_invoice,
     invoice_warnings,
     list_invoices,
@@ -100,7 +104,7 @@ def create(
     amount_msat = 1000 * amount_sats(" ".join(amount), "AMOUNT")
     wish = InvoiceWish(amount_msat, note, duration_s(expires, "--expires"), key, description_hash)
     with _opened(call, wallet) as command:
-        made, is_new = create_invoice(command.unlock(), command.wallet, wish)
+        made, is_new = create_and_keep(command.unlock(), command.wallet, wish)
         warnings = invoice_warnings(command.wallet, made)
     if made.status is not InvoiceStatus.OPEN:
         call.output.talk(
@@ -141,7 +145,7 @@ def status(call: Call, *, name: str, wallet: str, wait: str | None) -> None:
     with _opened(call, wallet) as command:
         if may_be_unfetched(command.wallet, name):
             refresh_invoices(command.unlock(), command.wallet)
-        shown = find_invoice(command.wallet, name)
+        shown = once_kept(command.wallet, find_invoice(command.wallet, name))
         if shown.status is not InvoiceStatus.PAID and has_service(command.wallet):
             shown = watch_invoice(command.wallet, name, wait_s)
         elif shown.status is not InvoiceStatus.PAID:
@@ -167,7 +171,7 @@ def cancel(call: Call, *, name: str, wallet: str) -> None:
     """
     with _opened(call, wallet) as command:
         find_invoice(command.wallet, name)  # an unknown one needs no passphrase
-        shown = cancel_invoice(command.unlock(), command.wallet, name)
+        shown = cancel_and_keep(command.unlock(), command.wallet, name)
     call.output.give(shown, own_invoice_text(call.output, shown))
 
 
@@ -196,7 +200,7 @@ def listed(call: Call, *, wallet: str, most: int) -> None:
                 call.output.talk(f"this may be out of date: {error}", Level.WARNING)
         else:
             fetch_public_receipts(call, command.wallet)
-        invoices = list_invoices(command.wallet, most)[::-1]
+        invoices = only_kept(command.wallet, list_invoices(command.wallet, most))[::-1]
     call.output.give({"invoices": invoices}, own_invoices_text(call.output, invoices))
 
 

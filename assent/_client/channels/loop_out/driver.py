@@ -1,6 +1,7 @@
 """Claims the coins of loop outs, or gives them up. This needs only the chain backend, and neither host nor members.
 
-Any number of processes may drive the same loop out. Each claim is stored before it is broadcast.
+Any number of processes may drive the same loop out. Each claim is stored before it is broadcast. Only the first
+also waits for the state store, and no step blocks for that.
 """
 
 from __future__ import annotations
@@ -13,9 +14,11 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
+from assent._client.channels.kept import has_store, indexed_height, is_kept_to
 from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
 from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
+from assent._client.channels.loop_out.unsent import UnsentNote, may_be_revealed
 from assent._client.channels.loop_out.watching import LockupWatch
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
@@ -80,7 +83,7 @@ class LoopDriver:
         self._drivers = {
             loop.payment: known.get(loop.payment) or _Claimer(self._wallet, self._key, loop)
             for loop in open_loops(self._wallet.book)
-            if loop.claims or loop.failure or self._only in {b"", loop.payment}
+            if self._only in {b"", loop.payment} or loop.failure or may_be_revealed(self._wallet.ledger, loop)
         }
         for act in (act for it in self._drivers.values() for act in (it.advance, it.claim_unsynced)):
             try:
@@ -99,6 +102,9 @@ class _Claimer:
         self._script = wallet.book.wallet.script(WalletPath(CHANGE, loop.address_index))
         self._handled: object = None
         self._unsynced_at = 0.0
+        self._unsent = UnsentNote(self._ledger, loop.payment)
+        self._awaited: tuple[LoopOutRecord, int] | None = None
+        """The record whose first claim waits for the store, and a height of the log that includes it."""
 
     def advance(self) -> None:
         """Take steps until one changes nothing."""
@@ -107,7 +113,8 @@ class _Claimer:
             source, tip, payment = wallet.online(), wallet.tip, self._ledger.index.load(payment_id)
             if tip is None or payment is None or payment.channel is None:
                 return
-            inputs = loop, payment.channel, payment.stop, wallet.backend_and_tip, time.monotonic() // _AGAIN_S
+            recorded = loop, payment.channel, payment.stop, self._is_withheld(loop)
+            inputs = recorded, wallet.backend_and_tip, time.monotonic() // _AGAIN_S
             if inputs == self._handled:
                 return
             self._loop, fault = loop, None
@@ -118,7 +125,13 @@ class _Claimer:
                 wallet.disconnect()
                 wallet.read_blocks()
             # A client that was restored from a copy may have claimed without a record of it.
-            if loop.claims or self._is_paid(payment.channel) or self._unrecorded(outputs):
+            if (
+                may_be_revealed(self._ledger, loop)
+                or self._is_paid(payment.channel)
+                or self._unrecorded(outputs)
+            ):
+                if self._unsent.exists() and not self._release():
+                    continue
                 self._follow_claim(outputs, tip, payment.channel)
             else:
                 self._await_lockup(next(iter(outputs), None), tip, payment.channel, payment.stop)
@@ -157,7 +170,7 @@ class _Claimer:
 
     def _last_claimed(self) -> list[Locked]:
         """Return the output of the newest claim as the record has it, unless it is known to be gone."""
-        if not self._loop.claims or self._loop.failure:
+        if not may_be_revealed(self._ledger, self._loop) or self._loop.failure:
             return []
         claim = self._loop.claims[-1]
         tx = ChainTx(claim.coin[0], self._loop.lockup, (), (), 0)
@@ -182,15 +195,60 @@ class _Claimer:
         if stop is not None or paying.is_unproven:
             was_held = stop is not None and stop.reason is StopReason.REJECTED and paying.progress == SENDING
             is_its_fault = was_held and (is_late or code == "loop-lockup-short")
-            self._store(replace(loop, failure=code if is_its_fault else "loop-payment-failed"))
+            self._give_up(code if is_its_fault else "loop-payment-failed")
         elif is_late:
             # This only keeps the host from sending again. An HTLC that is out stays until the provider fails it.
             stop = StopRecord(now_ms, loop.payment, b"", StopReason.WITHDRAW, "")
-            self._store(replace(loop, failure=code if may_be_out else "loop-not-sent"), stop)
+            self._give_up(code if may_be_out else "loop-not-sent", stop)
         elif locked and not code and may_be_out:
-            self._claim(locked, tip, fee_sats, self._wallet.online())
+            self._claim_first(locked, tip, fee_sats)
         else:
             store_awaited(self._ledger, loop, text if locked or paying.progress == SENDING else "")
+
+    def _claim_first(self, locked: Locked, tip: Tip, wanted_sats: int) -> None:
+        """With a store, only record the claim. A later step, which checks every rule again, broadcasts it."""
+        loop = self._loop
+        if not loop.claims and has_store(self._ledger):
+            fee_sats = rules.next_fee_sats(self._offer, locked, None, tip.height, wanted_sats)
+            with self._ledger.locked():
+                if self._is_current():
+                    self._unsent.write()
+                    self._add_claim(locked, fee_sats, tip)
+        elif self._is_withheld(loop):
+            store_awaited(
+                self._ledger, loop, "the first claim waits for the state store; see `assent status`"
+            )
+        elif self._release():
+            self._claim(locked, tip, wanted_sats, self._wallet.online())
+
+    def _is_withheld(self, loop: LoopOutRecord) -> bool:
+        if not loop.claims or may_be_revealed(self._ledger, loop):
+            return False
+        if self._awaited is None or self._awaited[0] != loop:
+            self._awaited = loop, indexed_height(self._ledger)
+        return not is_kept_to(self._ledger, self._awaited[1])
+
+    def _release(self) -> bool:
+        """Treat the preimage as out from now on. Return False if another process has changed the loop out."""
+        with self._ledger.locked():
+            if is_current := self._is_current():
+                self._unsent.delete()
+        return is_current
+
+    def _is_current(self) -> bool:
+        return loop_of(self._wallet.book, self._loop.payment) == self._loop
+
+    def _give_up(self, code: str, *more: Body) -> None:
+        """Store a failure, and take back an unsent claim so that no standby broadcasts it."""
+        loop = self._loop
+        after = replace(loop, failure=code)
+        if loop.claims:
+            after = LoopSecrets.of(loop, self._key).sealed_in(
+                replace(after, claims=(), lockup=b""), self._key
+            )
+        with self._ledger.locked():
+            if not may_be_revealed(self._ledger, loop) and self._store(after, *more):
+                self._unsent.delete()
 
     def _end_after(self, paying: ByChannel) -> None:
         if not paying.can_succeed or paying.preimage or paying.is_unproven:

@@ -5,20 +5,24 @@ from __future__ import annotations
 import time
 from contextlib import ExitStack
 
+from assent._client.channels.kept import has_store, keep_ledger
 from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, failure_of, loop_out_of
+from assent._client.channels.loop_out.unsent import may_be_revealed
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING
-from assent._client.payment_state.loop_outs import loop_of
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import loop_of, open_loops
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.waiting import LOOK_EVERY_S, has_service
 from assent.events import Event
 from cluster.errors import ClusterError, Waiting
 
-__all__ = ["WHOLE_WAIT", "LoopOutWaits", "follow_loop_out"]
+__all__ = ["WHOLE_WAIT", "LoopOutWaits", "follow_loop_out", "has_claims_out"]
 
 WHOLE_WAIT = "30d"
 """This outlasts every timeout. A provider could time its lockup so that a shorter wait ends just after the claim."""
@@ -56,6 +60,8 @@ def follow_loop_out(command: PaymentCommand, shown: LoopOut) -> LoopOut:
         return shown
     ledger, name = command.wallet.ledger, shown.id[:12]
     loop, payment = loop_of(ledger.book, bytes.fromhex(shown.id)), ledger.index.load(bytes.fromhex(shown.id))
+    if shown.code or not (loop and may_be_revealed(ledger, loop)):
+        _keep(ledger, shown)
     if shown.code and loop and payment and (error := failure_of(loop, payment)):
         result = _CONSEQUENCES[shown.status]
         if loop.claims and shown.status is LoopOutStatus.FAILING:
@@ -74,6 +80,21 @@ def follow_loop_out(command: PaymentCommand, shown: LoopOut) -> LoopOut:
     raise error
 
 
+def _keep(ledger: Ledger, shown: LoopOut) -> None:
+    """Wait for the state store. Without its answer, another writer may still finish what has failed here."""
+    try:
+        keep_ledger(ledger, fresh=bool(shown.code))
+    except NotKept as error:
+        pending = NotKept(f"loop out {shown.id[:12]} is pending: {error}", code=error.code)
+        pending.facts = {} if shown.code else {"loop_out": shown}
+        raise pending from None
+
+
+def has_claims_out(ledger: Ledger) -> bool:
+    """Return True if a claim may need a higher fee, so that whoever drives it must not wait for the state store."""
+    return any(may_be_revealed(ledger, loop) and not loop.returned for loop in open_loops(ledger.book))
+
+
 class _Follower:
     def __init__(self, command: PaymentCommand, payment_id: bytes, stack: ExitStack) -> None:
         self._command, self._wallet, self._id, self._stack = command, command.wallet, payment_id, stack
@@ -86,6 +107,7 @@ class _Follower:
         driver, end_s = LoopDriver(self._wallet, self._client.keys, self._id), self._command.deadline
         self._look(driver)
         while True:
+            self._await_store()
             self._hear_host(time.monotonic() + max(_TURN_S, min(LOOK_EVERY_S, end_s - time.monotonic())))
             shown = self._look(driver)
             if shown.final or shown.code or time.monotonic() >= end_s:
@@ -102,11 +124,23 @@ class _Follower:
         assert loop is not None
         return loop_out_of(self._wallet.ledger, loop)
 
+    def _await_store(self) -> None:
+        """Give the store time for the order or the first claim. The drivers withhold them until it has answered."""
+        ledger = self._wallet.ledger
+        if has_store(ledger) and not has_claims_out(ledger):
+            try:
+                keep_ledger(ledger)
+            except NotKept as error:
+                self._tell(str(error))
+
     def _hear_host(self, until_s: float) -> None:
         try:
             line, payments, prover = self._host = self._host or self._connect()
             while (left_s := until_s + _EXTRA_S * self._expects_news() - time.monotonic()) > 0:
+                was_waiting = payments.gate.is_waiting
                 payments.step(line.take())
+                if payments.gate.is_waiting and not was_waiting:
+                    self._await_store()
                 prover.step()
                 line.wait(min(left_s, 0.5))
         except ClusterError as error:  # the claim must go on without the host

@@ -16,6 +16,7 @@ from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.repeats import FIRST_PAUSE_MS, LONGEST_PAUSE_MS, Repeats, key_of
 from assent._client.channels.payments.requests import expiry, next_to_request, request_or_stop
 from assent._client.channels.payments.results import has_results, store_results
+from assent._client.channels.payments.store_gate import StoreGate
 from assent._client.channels.payments.verdicts import VerdictWatch
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.channel_index import Requested
@@ -82,6 +83,7 @@ class PaymentDriver:
         self._calls: dict[HostCall, list[Requested]] = {}
         self._question: HostCall | None = None
         self._ask_at = self._stored_at = 0.0
+        self.gate = StoreGate(wallet.ledger, line)
         self.is_busy = False
         """True while an answer of the host is expected soon."""
         self.has_queue = False
@@ -116,7 +118,7 @@ class PaymentDriver:
         self.is_busy = self._question is not None or any(row.progress != UNDECIDED for row in requested)
         queued = (row for row in requested if not row.is_paid and row.request_id not in self._held)
         self.has_queue = sum(row.progress != UNDECIDED for row in queued) > MAX_HTLCS
-        self._send(requested)
+        self._send(self.gate.passing(requested))
         if not self._only:
             self._jams.ask({row.payment for row in requested})
         self._verdicts.step(requested)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import ClassVar
 
+from assent._client.channels.kept import keep_ledger
+from assent._client.channels.loop_out.unsent import may_be_revealed
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.results import refresh_books
+from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED
 from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.machine import PaymentState
@@ -20,7 +23,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PROMPT_S, PaymentCommand
 from assent._client.payments.errors import trouble_error
 from assent._client.payments.plan import Plan
-from assent._client.payments.results import PaymentResult, payment_result
+from assent._client.payments.results import Outcome, PaymentResult, payment_result
 from assent._client.payments.waiting import has_service
 from assent._client.payments.wording import explain_channel
 from assent._client.state import SyncedWallet
@@ -96,6 +99,11 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
     if not (state.is_final(payment) or state.is_in_doubt(payment)):  # the host has no request of a held one
         _drive(command, plan, quoted)
         state, payment = _load(wallet, plan)
+    if state.has_paid(payment):
+        with suppress(NotKept):  # the store has the order, with which a standby gets the same receipt
+            keep_ledger(wallet.ledger)
+    else:
+        _keep(wallet, payment, fresh=payment.stop is not None)
     standing.check_not_failed(state, payment, plan.role, b"")
     if not (state.has_paid(payment) or state.is_final(payment) or state.is_in_doubt(payment)):
         pending = standing.still_open(state, payment)
@@ -103,6 +111,16 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
             raise Waiting(f"loop out {payment.short_id} {reason}", code=pending.code)
         raise Waiting(f"{pending}; {command.advice()}", code=pending.code)
     return payment_result(wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=False)
+
+
+def _keep(wallet: SyncedWallet, payment: Payment, *, fresh: bool = False) -> None:
+    """Wait for the state store. Without its answer, another writer may still pay what has ended here."""
+    try:
+        keep_ledger(wallet.ledger, fresh=fresh)
+    except NotKept as error:
+        pending = NotKept(f"payment {payment.short_id} is pending: {error}", code=error.code)
+        pending.facts = {"outcome": Outcome.PENDING}
+        raise pending from None
 
 
 def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None:
@@ -127,7 +145,7 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
     end_s, absence = time.monotonic() + command.channel_wait_s(), None
     has_heard = False
     while True:
-        driver.step(arrived := line.take())
+        arrived = _step(command.wallet, plan, line, driver)
         state, payment = _load(command.wallet, plan)
         has_heard |= _has_news(payment, arrived)
         if state.is_final(payment):
@@ -160,6 +178,17 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
         absence = _listen(command, plan, line, absence)
 
 
+def _step(wallet: SyncedWallet, plan: Plan, line: NewsLine, driver: PaymentDriver) -> list[News]:
+    """Take a step, and another once the store holds a withheld request. Return the news that had arrived."""
+    driver.step(arrived := line.take())
+    if driver.gate.is_waiting:
+        state, payment = _load(wallet, plan)
+        if not state.has_paid(payment):
+            _keep(wallet, payment)
+            driver.step(())
+    return arrived
+
+
 def _listen(
     command: PaymentCommand, plan: Plan, line: NewsLine, absence: PeerError | None
 ) -> PeerError | None:
@@ -188,7 +217,7 @@ def _held_by_provider(wallet: SyncedWallet, payment: Payment) -> str:
     is_out = payment.channel is not None and payment.channel.progress == SENDING
     if not (payment.stop and is_out and (loop := loop_of(wallet.book, payment.id))):
         return ""
-    if loop.claims:
+    if may_be_revealed(wallet.ledger, loop):
         return "is already claimed, so it goes on; keep the wallet service running"
     return "is given up; the provider can hold the amount for a day or more; see `assent channel loop-outs`"
 
@@ -214,6 +243,7 @@ def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool,
 
 
 def _pending(command: PaymentCommand, payment: Payment, cause: ClusterError) -> Waiting:
+    _keep(command.wallet, payment)  # the error acknowledges the payment
     return Waiting(
         f"payment {payment.short_id} is pending: {cause}; {command.advice()}", code="payment-pending"
     )

@@ -1,0 +1,201 @@
+"""With a state store, a payment through channels and an invoice survive the loss of the machine that made them."""
+
+# ruff: noqa: F811
+
+import json
+from functools import partial
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+from money.test_one_bill_one_payment import SATS, invoice, made, ours_sats, purse, refusal, times_paid  # noqa: F401
+from money.test_paying_sources import server, shop  # noqa: F401
+from worlds.homely import PASS
+from worlds.stored_channels import Machines
+from worlds.unstored import sell
+
+from assent._client.channels import history
+from assent._client.channels.invoices.handing_out import create_and_keep
+from assent._client.channels.invoices.wish import InvoiceWish
+from assent._client.keeping import NotKept
+from assent.cli.commands import run
+from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
+
+PENDING = "store-pending", "pending"
+MOMENTS = "commit", "before-write", "after-write"
+
+
+@pytest.fixture
+def machines(purse, monkeypatch, tmp_path):
+    made = Machines(purse, monkeypatch, tmp_path)
+    yield made
+    made.stop()
+
+
+def attempt(purse, results, *words):
+    """Run a command that may fail, and add its JSON to `results`."""
+    purse.capsys.readouterr()
+    run([*words, "--json", "--datadir", "client", *PASS])
+    results.append(json.loads(purse.capsys.readouterr().out))
+
+
+def serve_for(purse, ms):
+    end_ms = purse.cluster.now.monotonic_ms + ms
+    purse.serve(lambda wallet: purse.cluster.now.monotonic_ms >= end_ms)
+
+
+def has_ended(wallet):
+    channels = wallet.ledger.index.channels
+    return not channels.requested() and not list(channels.waiting_tokens())
+
+
+def serve_to_the_end(machines):
+    machines.purse.serve(lambda wallet: machines.keep() or has_ended(wallet))
+
+
+def held(purse, invoice):
+    purse.cluster.peer.network.is_holding = True
+    purse("pay", invoice, "--key", "held", "--wait", "0s", fails=5)
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.parametrize("way", ["invoice", "offer", "address"])
+def test_a_key_pays_once_wherever_the_writer_dies(purse, machines, shop, server, way, moment):
+    for number in count():
+        before, results = ours_sats(purse.cluster), []
+        source = shop.offer() if way == "offer" else server.address
+        bill = purse.cluster.peer_invoice(100_000)[:1] if way == "invoice" else (source, "100sat")
+        words = "pay", *bill, "--key", f"bill-{number}"
+        has_died = machines.dies(moment, number, partial(attempt, purse, results, *words))
+        assert all(result["outcome"] in {"paid", "pending"} for result in results)
+        purse.cluster.run(ms=2_000)
+        machines.replace_writer()
+        assert purse(*words)["preimage"]
+        assert before - ours_sats(purse.cluster) == 100
+        if not has_died:
+            break
+    assert number >= 3
+
+
+def test_the_service_sends_no_order_until_the_store_holds_it(purse, machines, invoice):
+    purse.queue({"tea": invoice})
+    with machines.hanging() as waits:
+        serve_for(purse, 3_000)
+    assert (waits, machines.messages(PayInvoices)) == ([], [])
+    serve_to_the_end(machines)
+    assert times_paid(purse) == (0, 1)
+
+
+def test_the_new_writer_finishes_a_queued_payment_and_one_in_flight(purse, machines, invoice):
+    held(purse, invoice)
+    purse.queue({"tea": purse.cluster.peer_invoice(1000 * SATS)[0]})
+    machines.keep()
+    machines.replace_writer()
+    purse.cluster.peer.network.is_holding = False
+    purse.cluster.peer.release()
+    serve_to_the_end(machines)
+    assert purse("pay", invoice, "--key", "held")["outcome"] == "already_paid"
+    assert times_paid(purse) == (0, 2)
+
+
+def test_a_service_that_starts_without_the_store_learns_results(purse, machines, invoice):
+    held(purse, invoice)
+    purse.cluster.peer.release()
+    assert times_paid(purse) == (0, 1)
+    purse.cluster.run(ms=2_000)
+    with machines.hanging():
+        purse.serve(has_ended)
+
+
+def test_a_deposed_writer_orders_nothing_and_does_not_say_withdrawn(purse, machines, invoice):
+    purse.queue({"tea": invoice, "cake": purse.cluster.peer_invoice(1000 * SATS)[0]})
+    machines.keep()
+    machines.depose()
+    assert purse("cancel", "cake", "--wallet", "channels", fails=5)["outcome"] == "pending"
+    serve_for(purse, 3_000)
+    assert not machines.messages(PayInvoices)
+
+
+@pytest.mark.parametrize("is_deposed", [False, True])
+def test_a_withdrawal_leaves_before_anybody_waits_for_the_store(purse, machines, invoice, is_deposed):
+    held(purse, invoice)
+    purse.lose_database()
+    purse.cluster.lie = lambda news: None
+    if is_deposed:
+        machines.depose()
+        with pytest.raises(NotKept):
+            machines.keep()
+    with machines.hanging() as waits:
+        result = purse("cancel", "held", "--wallet", "channels", "--wait", "1s", fails=5)
+    purse.cluster.lie = None
+    purse.cluster.peer.release(fail=True)
+    assert result["outcome"] == "pending"
+    assert any(getattr(asks, "are_withdrawn", False) for asks in machines.sent[: waits[0]])
+
+
+def test_a_withdrawal_does_not_reveal_an_order_that_the_store_lacks(purse, machines, invoice):
+    machines.faults.is_down = True
+    assert refusal(purse("pay", invoice, "--key", "tea", fails=5)) == PENDING
+    assert refusal(purse("cancel", "tea", "--wallet", "channels", fails=5)) == PENDING
+    assert not machines.messages(PayInvoices)
+    machines.faults.is_down = False
+    assert purse("cancel", "tea", "--wallet", "channels")["outcome"] == "not_paid"
+    assert times_paid(purse) == (0, 0)
+
+
+def test_the_host_may_delete_a_result_only_once_the_store_holds_it(purse, machines, monkeypatch):
+    text = purse("invoice", "create", "5sat", "--key", "order")["invoice"]
+    monkeypatch.setattr(history, "WAIT_MS", 0)
+    with machines.hanging() as waits:
+        purse.cluster.be_paid(SimpleNamespace(invoice=text))
+        serve_for(purse, 3_000)
+        assert purse("invoice", "status", "order")["status"] == "paid"
+    assert (waits, machines.messages(ConfirmBooked)) == ([], [])
+    machines.keep()
+    purse.serve(lambda wallet: machines.messages(ConfirmBooked))
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_an_invoice_that_was_shown_is_followed_wherever_the_writer_dies(purse, machines, moment):
+    for number in count():
+        words, results = ("invoice", "create", "5sat", "--key", f"order-{number}"), []
+        has_died = machines.dies(moment, number, partial(attempt, purse, results, *words))
+        machines.replace_writer()
+        text = purse(*words)["invoice"]
+        assert all(result.get("invoice", text) == text for result in results)
+        purse.cluster.be_paid(SimpleNamespace(invoice=text))
+        if not has_died:
+            break
+    assert number and [it["status"] for it in purse("invoice", "list")["invoices"]] == ["paid"] * (number + 1)
+    locks = [new.lock.lock for asks in machines.messages(AddInvoices) for new in asks.invoices]
+    assert len(set(locks)) == len(locks)
+
+
+def test_no_command_shows_an_invoice_that_the_store_lacks(purse, machines):
+    purse("invoice", "create", "5sat", "--key", "old")
+    machines.faults.is_down = True
+    for words in (("create", "5sat", "--key", "new"),) * 2 + (("status", "new"),):
+        assert "lnbcrt" not in purse.printed("invoice", *words, "--json", fails=5)
+    assert [it["key"] for it in purse("invoice", "list")["invoices"]] == ["old"]
+
+
+def test_a_deposed_writer_makes_no_invoice_but_cancels_one(purse, machines):
+    purse("invoice", "create", "5sat", "--key", "old")
+    machines.depose()
+    with purse.opened() as (client, wallet), pytest.raises(NotKept):
+        create_and_keep(client, wallet, InvoiceWish(5_000))
+    purse("invoice", "cancel", "old", fails=5)
+    machines.replace_writer()
+    assert purse("invoice", "status", "old")["status"] == "cancelled"
+
+
+def test_the_new_writer_books_an_unstored_invoice_that_was_paid_while_the_store_hung(purse, machines):
+    with machines.hanging() as waits:
+        sell(purse.cluster)
+        serve_for(purse, 8_000)
+        [receipt] = purse("invoice", "list")["invoices"]
+        machines.faults.is_down = True
+    machines.replace_writer()
+    serve_for(purse, 8_000)
+    assert not waits
+    assert [it["preimage"] for it in purse("invoice", "list")["invoices"]] == [receipt["preimage"]]
