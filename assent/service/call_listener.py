@@ -18,6 +18,7 @@ from threading import Event, Thread
 import zmq
 
 from assent._client.device_access import coordinator_beside, record_gateway_access
+from assent._client.keeping import uses_store
 from assent._client.members.boards import catch_up, node_beside
 from assent._client.members.known import is_served
 from assent._client.records import wallets_of_client
@@ -31,10 +32,11 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import NodeEndpoint, NodeLinks
 from cluster.process.clock import system_clock
-from cluster.process.party import opened, own_identity_beside
+from cluster.process.party import Party, opened, own_identity_beside
 from cluster.process.service_replies import reply_of
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.messages.wallet_relay import ServiceOffer
 from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 
 __all__ = ["CallListener"]
@@ -46,7 +48,7 @@ _CATCH_UP_EVERY_S = 10.0
 
 
 class CallListener:
-    """Takes calls in a thread of its own, until it is closed. The coordinator beside it uses the control socket."""
+    """Takes calls in a thread of its own, until it is closed."""
 
     def __init__(
         self,
@@ -110,7 +112,7 @@ class CallListener:
                     party.roster_digest,
                     self._keys.identity(),
                     os.urandom(16),
-                    system_clock().wall_ms,
+                    _offer_of(party),
                 )
                 self._taker.roster = party.roster
                 self._connect(party.coordinators, party.config.socks)
@@ -118,7 +120,8 @@ class CallListener:
         self._settings = settings
 
     def _connect(self, entries: tuple[CoordinatorEntry, ...], socks: str) -> None:
-        beside = coordinator_beside(self._datadir)
+        # With a store, the coordinator on this machine needs the offer too, to rank it above an old writer's.
+        beside = None if uses_store(self._datadir) else coordinator_beside(self._datadir)
         local = b"" if beside is None else own_identity_beside(beside.database)
         wanted = {entry.identity: (entry, socks) for entry in entries if entry.identity != local}
         for key in [key for key in self._endpoints if wanted.get(key) != self._addresses[key]]:
@@ -178,3 +181,8 @@ class CallListener:
             if (node := node_beside(self._datadir)) is None or not is_served(node):
                 with opened(self._datadir, "client") as party:
                     catch_up(ClientSession(self._progress, party, self._keys, wallets_of_client(party)))
+
+
+def _offer_of(party: Party) -> ServiceOffer:
+    writers = sum(record.kind == "writer" for record in party.standing)
+    return ServiceOffer(writers, system_clock().wall_ms)

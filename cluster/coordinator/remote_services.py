@@ -33,6 +33,7 @@ class RemoteService(NamedTuple):
 
 
 class _Offer(NamedTuple):
+    writers: int
     started_ms: int
     service: RemoteService
     heard_ms: int
@@ -53,7 +54,7 @@ class RemoteServices:
         self._calls: dict[bytes, _Call] = {}
 
     def offered(self, client: bytes, now_ms: int) -> list[RemoteService]:
-        """Return the services of a client that take calls. The one that started last comes first."""
+        """Return the services of a client that take calls. The latest writer comes first."""
         offers = self._offers.get(client, ())
         return [offer.service for offer in offers if now_ms - offer.heard_ms <= OFFER_LIFE_MS]
 
@@ -62,7 +63,7 @@ class RemoteServices:
         header, body = message.header, message.body
         service = RemoteService(header.sender, header.boot_id)
         if isinstance(body, ServiceOffer):
-            self._note(_Offer(body.started_ms, service, turn.now.monotonic_ms))
+            self._note(_Offer(body.writers, body.started_ms, service, turn.now.monotonic_ms))
             return
         assert isinstance(body, WalletRelayReply)
         call = self._calls.get(header.request_id)

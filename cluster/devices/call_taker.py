@@ -53,13 +53,13 @@ class CallTaker:
     """The state machine of one run of a wallet service. Its owner keeps `roster` up to date."""
 
     def __init__(
-        self, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, started_ms: int
+        self, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, offer: ServiceOffer
     ) -> None:
         self.roster = roster
         self.may_lack_links = False
         """Set when a coordinator restarts, as it does after each change of members, or relays an unknown device."""
         self._roster_digest = roster_digest
-        self._offer = ServiceOffer(started_ms)
+        self._offer = offer
         self._signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public)
         self._greetings: dict[bytes, Greetings] = {}

@@ -44,7 +44,7 @@ class ServiceRouter:
         self._in_loop = in_loop
 
     def call(self, request: bytes) -> bytes:
-        """Return the signed answer to a device's signed request. No other client than its addressee receives it."""
+        """Pass a device's signed request to the client that it names, and return the signed answer."""
         if len(request) > MAX_RELAYED_BYTES:
             raise unknown_device()
         name = addressee_of(request, self._roster)
@@ -74,14 +74,16 @@ class ServiceRouter:
 
     def _services(self, name: str) -> Iterator[Callable[[bytes], bytes]]:
         """Yield the services to try. One that runs elsewhere has taken over, which the local one may not know yet."""
-        local = client_beside(self._datadir)
-        if not name:  # an older device in a roster of several clients names none
-            yield partial(_call_local, local)
-        for client in clients_called(self._roster, name):
-            for service in self._remote.offered(client.identity, system_clock().monotonic_ms):
+        clients = [client.identity for client in clients_called(self._roster, name)]
+        for client in clients:
+            for service in self._remote.offered(client, system_clock().monotonic_ms):
                 yield partial(self._call_remote, service)
-            if own_identity_beside(local.database) == client.identity:
-                yield partial(_call_local, local)
+        local = client_beside(self._datadir)
+        identity = own_identity_beside(local.database)
+        # The sandbox hides the files of a client that has no node. Its service refuses another client's calls itself.
+        is_hidden = not identity and local.control_socket.exists()
+        if identity in clients or is_hidden or not name:  # an older device among several clients names none
+            yield partial(_call_local, local)
 
     def _call_remote(self, service: RemoteService, request: bytes) -> bytes:
         call_id = os.urandom(32)

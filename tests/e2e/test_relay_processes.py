@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 
 import pytest
 from e2e.test_people_processes import POLICY
@@ -82,6 +83,28 @@ def test_devices_follow_the_service_to_another_machine_and_outlive_the_first_coo
         cluster.stop("relay")
         cluster.start("relay")
         eventually(lambda: token_for_branch(cluster) == "reads-only")
+
+
+def test_devices_follow_a_takeover_while_the_old_writer_hangs_beside_its_coordinator(tmp_path):
+    with Cluster(tmp_path / "c", NODES, approves_by_command=False, **PARTIES) as cluster:
+        set_up(cluster)
+        file, code = tmp_path / "standby.json", tmp_path / "code"
+        (tmp_path / "store").mkdir(0o700)
+        cluster.run(CLIENT, "store", "use", str(tmp_path / "store"), passphrase=True).need()
+        code.touch(0o600)
+        code.write_text(
+            cluster.run(CLIENT, "client", "standby", "--out", str(file), passphrase=True).need()["code"]
+        )
+        shutil.copy(cluster.root / f"{CLIENT}.passphrase", cluster.root / "standby.passphrase")
+        options = ("--code-file", str(code), "--kdf-memory", "19")
+        cluster.run("standby", "client", "standby", str(file), *options, passphrase=True).need()
+        serve(cluster, "standby")
+        eventually(lambda: token_for_branch(cluster) == "granted")
+        cluster.run("standby", "client", "take-over", "--yes", passphrase=True).need()
+        cluster.running[CLIENT].send_signal(signal.SIGSTOP)
+        eventually(lambda: token_for_branch(cluster) == "granted")
+        assert ann_is_answered(cluster)
+        cluster.stop(CLIENT, kill=True)
 
 
 class MixedCluster(FirstDevice, LocalCluster):

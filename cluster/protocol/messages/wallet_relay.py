@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from cluster.protocol.messages.tails import Extensible
-from cluster.protocol.messages.types import Bytes16, Millis
+from cluster.protocol.messages.types import Bytes16, Count, Millis
 
 MAX_RELAYED_BYTES = 960 * 1024
 """The size limit of a request to the wallet service, and of its answer."""
@@ -37,8 +37,12 @@ class WalletRelayReply(Extensible, frozen=True):
 
 
 class ServiceOffer(Extensible, frozen=True):
-    """The sender is a wallet service that takes calls. Of two with one key, the one that started later gets them."""
+    """The sender is a wallet service that takes calls. `writers` counts the changes of writer in its log.
 
+    Of two with one key, the one with more of those gets the calls, or else the one that started later.
+    """
+
+    writers: Count
     started_ms: Millis
 
 

@@ -23,7 +23,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process import service_router
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, OFFER_EVERY_MS, WalletRelayReply
+from cluster.protocol.messages.wallet_relay import (
+    MAX_RELAYED_BYTES,
+    OFFER_EVERY_MS,
+    ServiceOffer,
+    WalletRelayReply,
+)
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     addressed_to,
@@ -60,9 +65,13 @@ class Paired(MemberWorld):
     def does(self, name, act):
         self.perform(name, act(self.now, self.entropy()))
 
-    def serve(self, name=HOME):
+    def serve(self, name=HOME, writers=0):
         taker = CallTaker(
-            self.roster, self.roster_digest, self.seats[name].identity, self.entropy()[:16], self.now.wall_ms
+            self.roster,
+            self.roster_digest,
+            self.seats[name].identity,
+            self.entropy()[:16],
+            ServiceOffer(writers, self.now.wall_ms),
         )
         self.services.append((name, taker))
         taker.connected(self.key("relay"))
@@ -106,7 +115,7 @@ class Router:
         patch.setattr(service_router, "own_identity_beside", lambda _: world.key(self.local))
         patch.setattr(service_router, "_call_local", lambda *_: self.asked.append("local") or b"local")
         self.call = service_router.ServiceRouter(
-            world.seats["relay"].machine, DataDir(folder, "regtest"), self._run
+            world.seats["relay"].machine, DataDir(folder / "coordinator", "regtest"), self._run
         ).call
 
     def _run(self, act):
@@ -150,6 +159,21 @@ def test_after_a_takeover_only_the_new_writer_gets_calls(world, router):
     router.answer = os.urandom(MAX_RELAYED_BYTES)
     assert router.call(world.question(CONFIRM)) == router.answer
     assert (router.asked, world.seats[HOME].machine.trouble) == (["local", new], "")
+
+
+def test_an_old_writer_that_starts_again_takes_no_calls_from_the_new_one(world, router):
+    new = world.serve(writers=2)
+    world.serve(writers=1)
+    router.call(world.question())
+    assert router.asked == [new]
+
+
+def test_a_client_whose_files_the_sandbox_hides_is_still_called(world, router, monkeypatch, tmp_path):
+    monkeypatch.setattr(service_router, "own_identity_beside", lambda _: b"")
+    client = DataDir(tmp_path, "regtest")
+    client.path.mkdir()
+    client.control_socket.touch()
+    assert router.call(world.question()) == b"local"
 
 
 def test_a_read_passes_a_dead_service_but_a_confirmation_goes_to_no_second_one(world, router):
