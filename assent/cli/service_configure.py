@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager, nullcontext
 
 import click
 
+from assent._client.keeping import uses_store
 from assent._client.records import wallets_of_client
 from assent._device.service_settings import (
     PUBLIC_STOPPED,
@@ -16,7 +18,7 @@ from assent._device.service_settings import (
     configure_service,
     is_public_stopped,
 )
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.events import Level
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError
@@ -29,6 +31,7 @@ __all__ = ["configure"]
 
 @click.command()
 @common
+@passphrase_options
 @click.option(
     "--http",
     is_flag=False,
@@ -53,7 +56,9 @@ def configure(call: Call, **changes: str | None) -> None:
       assent service configure --webhook https://shop.example/hooks
       assent service configure
     """
-    settings = configure_service(client := call.locate("client"), **changes)
+    client = call.locate("client")
+    with _kept(call, client) if changes["webhook"] is not None and uses_store(client) else nullcontext():
+        settings = configure_service(client, **changes)
     if fault := _wallet_fault(client, settings):
         if all(change is None for change in changes.values()):
             raise fault
@@ -67,6 +72,12 @@ def configure(call: Call, **changes: str | None) -> None:
         )
     elif is_public_stopped(client):
         call.output.talk(f"{PUBLIC_STOPPED}; {START_ADVICE}")
+
+
+def _kept(call: Call, client: DataDir) -> AbstractContextManager[None]:
+    from assent._client.stored_log.webhooks import keeping_webhooks
+
+    return keeping_webhooks(call.output.report, client, call.unlock(client).keys(client.network))
 
 
 def _wallet_fault(client: DataDir, settings: ServiceSettings) -> ConfigError | None:

@@ -23,6 +23,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.client_device import reject_viewer
+from assent._client.keeping import NotKept, keep
 from assent._client.records import reading_records, wallet_of, wallets_of_client
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -163,6 +164,12 @@ def create_token(
     record = _signed(party, keys, TOKEN_APP.put(unsigned, app, [TAIL_REVISION]) if app else unsigned)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
+    try:
+        keep(party)
+    except NotKept as error:
+        party.append_records(TokenRevokedRecord(_now_ms(), token_id))  # this frees its name
+        raise NotKept(f"no token was created: {error}", code=error.code) from None
+    party.enter()
     return NewToken(record, f"assent_{token_id.hex()}_{secret.hex()}")
 
 

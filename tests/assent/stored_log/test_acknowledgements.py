@@ -118,3 +118,23 @@ def test_a_closed_wallet_leaves_no_keys_for_the_store(desk):
         wallet.new_address()
     with pytest.raises(assent.Waiting), assent.Wallet.open(desk.datadir.root) as wallet:
         wallet.new_address()
+
+
+def test_a_token_that_the_store_lacks_is_not_shown_and_leaves_its_name_free(desk):
+    create = partial(desk, "token", "create", "shop", "--scope", "read")
+    desk.faults.is_down = True
+    assert create(fails=5) == "store-pending"
+    desk.faults.is_down = False
+    create()
+    desk.lose_machine()
+    assert create(fails=2) == "token-exists"
+
+
+def test_a_webhooks_secret_is_shown_only_once_it_is_kept(desk):
+    add = partial(desk, "service", "configure", "--webhook", "http://127.0.0.1:9/hooks")
+    desk.faults.is_down = True
+    assert add(fails=5) == "store-pending"
+    desk.faults.is_down = False
+    secret = add()["secret"]
+    desk.lose_machine()
+    assert secret in (desk.datadir.path / "service.yaml").read_text()
