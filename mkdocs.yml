@@ -143,6 +143,7 @@ nav:
           - internals/backups-and-epochs.md
           - internals/rollback.md
           - internals/state-stores.md
+          - internals/one-writer.md
       - Signer and coordinator:
           - internals/one-signature.md
           - internals/policy.md
