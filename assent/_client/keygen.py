@@ -6,6 +6,9 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from msgspec import structs
+
+from assent._client.keeping import keep
 from assent._client.members.boards import catch_up
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -14,7 +17,7 @@ from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
-from cluster.process.device_connection import now
+from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.roster.roster import (
@@ -195,11 +198,10 @@ def make_wallet(
                 view.state = (
                     StatusState.ASKED_BEFORE
                 )  # the signed proposal has expired, so it cannot be resent
+            keep(client.party)
             connection.client.keygen[charter_id] = view
         else:
-            connection.send(
-                connection.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1]
-            )
+            _propose(client, connection, charter, life_s)
         view = connection.client.keygen[charter_id]
 
         def has_ended() -> bool:
@@ -219,10 +221,19 @@ def make_wallet(
         if ended and view.wallet is None:
             connection.send(connection.client.give_up(charter_id, now(), os.urandom(32)))
     if view.wallet is not None:
+        keep(client.party)
         return view.wallet
     if not ended:
         raise _waiting(view, list(states.values()), connection.client.trouble)
     raise _failure(view, roster)
+
+
+def _propose(client: ClientSession, connection: ClientConnection, charter: Charter, life_s: int) -> None:
+    """Send a proposal once the state store has it. The nodes would decline a new writer's second one of that name."""
+    _, step = connection.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)
+    connection.send(structs.replace(step, send=()))
+    keep(client.party)
+    connection.send(structs.replace(step, store=()))
 
 
 def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]:
