@@ -10,7 +10,7 @@ from assent._client import holdings
 from assent._client.client_device import reject_viewer
 from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
-from assent._client.payments.listing import find_payment, list_payments
+from assent._client.payments.listing import as_confirmed, find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import IN_DOUBT, RULED_OUT, msats
 from assent._client.session import ClientSession
@@ -136,7 +136,7 @@ def _read_payments(
             call.output.talk(
                 "other clients' unconfirmed payments may be missing; --ask-coordinators fetches them"
             )
-        listed = [find_payment(synced, name)] if name else list(list_payments(synced, most))
+        listed = as_confirmed(synced, [find_payment(synced, name)] if name else list_payments(synced, most))
         if synced.ledger.index.channels.requested():
             warn_of_stale_channels(call, synced)
         for other in () if name or wallet else wallets_with_payments(synced):
