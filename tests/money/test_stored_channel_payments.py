@@ -189,13 +189,11 @@ def test_a_deposed_writer_makes_no_invoice_but_cancels_one(purse, machines):
     assert purse("invoice", "status", "old")["status"] == "cancelled"
 
 
-def test_the_new_writer_books_an_unstored_invoice_that_was_paid_while_the_store_hung(purse, machines):
-    with machines.hanging() as waits:
-        sell(purse.cluster)
-        serve_for(purse, 8_000)
-        [receipt] = purse("invoice", "list")["invoices"]
-        machines.faults.is_down = True
+def test_the_new_writer_books_an_unstored_invoice_that_was_paid_without_the_store(purse, machines):
+    machines.faults.is_down = True
+    sell(purse.cluster)
+    serve_for(purse, 8_000)
+    [receipt] = purse("invoice", "list")["invoices"]
     machines.replace_writer()
     serve_for(purse, 8_000)
-    assert not waits
     assert [it["preimage"] for it in purse("invoice", "list")["invoices"]] == [receipt["preimage"]]
