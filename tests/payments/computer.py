@@ -59,6 +59,13 @@ class _Party(Party):
     def leave(self) -> None:
         if isinstance(self.store, Store):
             super().leave()
+        elif self.datadir.store_role_file.exists():
+            self.left = self.store.head
+
+    def enter(self) -> None:
+        if isinstance(self.store, Store):
+            super().enter()
+        self.left = None
 
 
 @dataclass(frozen=True)

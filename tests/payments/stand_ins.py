@@ -90,6 +90,7 @@ class Setting:
 
     def __init__(self, folder: Path, patch: pytest.MonkeyPatch, *, is_real: bool = False) -> None:
         self.folder, self.is_real = folder, is_real
+        self.patch = patch
         self.clock, self.random = Clock(), random.Random()
         self.world, made = _cluster()
         # On regtest, a client ignores the payments whose coins it cannot find on the chain.

@@ -330,7 +330,7 @@ class WalletsHistory:
         """Let the service catch up, and compare all payments and invoices with the count."""
         self.serve()
         payments = []
-        for name in self.cluster.wallets:
+        for name in self.client.wallets:
             with self.client.opened(name) as (_, wallet):
                 wallet.sync()
                 payments += to_builtins(list_payments(wallet, 1_000))

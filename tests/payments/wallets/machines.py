@@ -139,11 +139,11 @@ class Client(Purse):
         """Run the workers of all wallets, and return the troubles that they report."""
         events, steps = [], []
         board = StatusBoard(events.append)
-        board.start_check.expect(wallet.wallet_id for wallet in self.cluster.wallets.values())
+        board.start_check.expect(wallet.wallet_id for wallet in self.wallets.values())
         requests = OpenRequests(events.append, self.datadir, self.keys)
         with ExitStack() as stack:
             stack.callback(requests._call, requests._disconnect)
-            for name in self.cluster.wallets:
+            for name in self.wallets:
                 client, wallet = stack.enter_context(self.opened(name, board.report))
                 if name == CHANNELS:
                     line = stack.enter_context(news_line(client, wallet.known.wallet))
@@ -159,6 +159,10 @@ class Client(Purse):
                     step()
                 self.cluster.run(ms=100)
         return [event for event in events if isinstance(event, ServiceTrouble)]
+
+    @property
+    def wallets(self):
+        return self.cluster.wallets
 
     def between_rounds(self):
         """Do what the service's other threads would."""

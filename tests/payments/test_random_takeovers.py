@@ -1,0 +1,36 @@
+"""The invariants hold in random histories in which a standby takes over, and no key pays twice."""
+
+import pytest
+from hypothesis import strategies as st
+from payments.stand_ins import Setting
+from payments.takeovers import TakeoverHistory
+from payments.test_random_histories import HISTORIES, Programs, _later_rule, _rule, search
+
+_FAULT = st.sampled_from(["down", "lost answers", "none"])
+
+
+class Takeovers(Programs):
+    """The programs' client has a state store, so it never loses its whole log."""
+
+    history_type = TakeoverHistory
+    store_1, store_2, store_3 = (_rule("store", fault=_FAULT) for _ in range(3))
+    take_over_1, take_over_2, take_over_3 = (_later_rule("take_over") for _ in range(3))
+    back_up = _later_rule("back_up")
+    restore = _later_rule("restore")
+    lose = _later_rule("lose")
+    receive = _rule("receive", who=st.just(1))
+
+
+@pytest.mark.slow
+@pytest.mark.patient
+def test_the_invariants_hold_with_takeovers(tmp_path, monkeypatch):
+    totals = search(Setting(tmp_path, monkeypatch), HISTORIES // 3, Takeovers)
+    assert {"taken over", "restored", "store: down", "store: lost answers", "batch"} <= totals.keys()
+
+
+@pytest.mark.slow
+@pytest.mark.patient
+def test_the_search_fails_without_the_gate_of_requests(tmp_path, monkeypatch):
+    monkeypatch.setattr("assent.service.held_requests.is_kept", lambda *_: True)
+    with pytest.raises(AssertionError, match=r"^I\d"):
+        search(Setting(tmp_path, monkeypatch), 100, Takeovers)

@@ -1,0 +1,316 @@
+"""A standby finishes, bumps or cancels every payment, and no other copy of the client pays or calls one unpaid."""
+
+from contextlib import contextmanager
+from itertools import count
+
+import pytest
+from payments.wallets.machines import SAVINGS, SUCCESSOR
+from payments.wallets.stored_history import StoredStart
+
+from assent._client.airgap.payments import find_wanted
+from assent._client.intents import make_intent
+from assent._client.keeping import NotKept
+from assent._client.paying import queue_payment
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order, output_of
+from assent._client.psbt.sign_psbt import sign_psbt
+from assent._client.service_config import ServiceConfig
+from assent._client.stored_log.uploader import forget_uploader
+from assent.events import ignore
+from assent.service.requests import OpenRequests
+from assent.service.worker import WalletWorker
+from cluster.protocol.messages.signing import Request
+from cluster.protocol.records.payments import PaymentKind
+
+
+@pytest.fixture(scope="module")
+def start(tmp_path_factory):
+    return StoredStart(tmp_path_factory.mktemp("takeovers"))
+
+
+@pytest.fixture
+def history(start, capsys):
+    with start.history(capsys) as made:
+        made.take("fund", coins=3)
+        yield made
+
+
+def times_paid(history):
+    history.take("mine")
+    return [history.oracle.times_paid(bill) for bill in history.oracle.bills]
+
+
+def after_each_kill(start, capsys, step, queued=0):
+    """Yield a history after a takeover, for each point at which the writer can die in `step`."""
+    for after in count():
+        with start.history(capsys) as history:
+            history.take("fund", coins=3)
+            for _ in range(queued):
+                history.take("pay", by="batch")
+            history.take(step, "killed", after)
+            if not history.was_killed:
+                assert after >= 8
+                return
+            history.take("take_over")
+            yield history
+
+
+def test_a_key_pays_once_wherever_the_writer_dies(start, capsys):
+    for history in after_each_kill(start, capsys, "pay"):
+        assert history.take("repeat")["outcome"] in ("paid", "already_paid")
+        assert times_paid(history) == [1]
+
+
+def test_a_batch_pays_once_wherever_the_writer_dies(start, capsys):
+    for history in after_each_kill(start, capsys, "serve", queued=2):
+        history.take("repeat_all")
+        history.take("serve", rounds=40)
+        assert times_paid(history) == [1, 1]
+
+
+def test_a_move_ends_in_one_wallet_wherever_the_writer_dies(start, capsys):
+    for history in after_each_kill(start, capsys, "move"):
+        assert history.take("move").get("done"), history.story
+        wallets = history.cluster.wallets
+        assert not history.oracle.coins(wallets[SAVINGS])
+        assert (len(wallets), len(history.oracle.coins(wallets[SUCCESSOR]))) == (3, 1)
+
+
+@pytest.mark.parametrize("loss", ["take_over", "restore"])
+def test_a_paid_key_stays_paid(history, loss):
+    history.take("pay")
+    history.take(loss)
+    assert history.take("repeat")["outcome"] == "already_paid"
+    assert times_paid(history) == [1]
+
+
+@pytest.mark.parametrize("signed", ["for the coordinator", "for the old writer", "for the store"])
+@pytest.mark.parametrize("act", ["finish", "bump", "cancel"])
+def test_a_standby_goes_on_with_a_signed_payment(history, signed, act):
+    if signed == "for the coordinator":
+        history.take("pay", kind="asks")
+        history.take("answer")
+    else:
+        fault = ("down", 2) if signed == "for the old writer" else ("lost answer", 3)
+        assert history.take("pay", *fault)["outcome"] == "pending"
+    assert history.oracle.signed
+    assert not history.bitcoin.mempool
+    history.take("take_over")
+    if act != "finish":
+        history.take("change", command=act)
+        history.take("answer")
+    history.take("serve", rounds=40)
+    assert (next(iter(history.oracle.signed)) in history.bitcoin.mempool) == (act == "finish")
+    assert times_paid(history) == [act != "cancel"]
+
+
+def test_a_deposed_writer_requests_nothing(history):
+    history.take("pay", by="token")
+    history.take("take_over")
+    history.take("serve", "elsewhere")
+    assert history.take("pay", "elsewhere")["error"]["code"] == "not-writer"
+    assert not history.oracle.requests
+
+
+def test_a_writer_that_is_deposed_while_it_runs_says_pending(history):
+    history.take("pay", kind="asks")
+    history.change()
+    history.client.take_over()
+    history.client.turn_to("home")
+    answer = history.client.type("cancel", "bill-1")
+    assert (answer["outcome"], answer["error"]["code"]) == ("pending", "not-writer")
+
+
+def test_a_withdrawal_at_a_deposed_writer_is_pending_and_the_writer_pays(history):
+    history.take("pay", by="token")
+    history.take("take_over")
+    answer = history.take("change", "elsewhere")
+    assert (answer["outcome"], answer["payment"]["status"]) == ("pending", "cancelling")
+    history.take("serve")
+    assert times_paid(history) == [1]
+
+
+@pytest.mark.parametrize("end", ["withdrawn", "refused", "expired"])
+def test_not_paid_is_pending_until_the_store_answers(history, end):
+    history.take("pay", kind="asks")
+    if end == "withdrawn":
+        assert history.take("change", "hangs")["outcome"] == "pending"
+    elif end == "refused":
+        history.take("answer", yes=False)
+    else:
+        history.take("wait", hours=25)
+    answer = history.take("repeat", "hangs", 1)
+    assert answer["outcome"] == "pending"
+    assert history.take("repeat")["outcome"] == "not_paid"
+
+
+@pytest.mark.parametrize("has_keys", [True, False])
+def test_a_list_shows_no_stop_that_the_store_lacks(history, has_keys):
+    def status():
+        if not has_keys:
+            forget_uploader(history.client.datadir)
+        return history.client.type("payments", "--wallet", SAVINGS)["payments"][0]["status"]
+
+    history.take("pay", by="token")
+    history.take("change", "down")
+    history.client.faults.is_down = True
+    assert status() == "cancelling"
+    history.client.faults.is_down = False
+    history.take("change")
+    assert status() == "withdrawn"
+
+
+@pytest.mark.parametrize("by", ["token", "terminal"])
+def test_a_restored_folder_revives_no_withdrawn_payment(history, by):
+    history.take("pay", kind="asks", by=by)
+    history.take("back_up")
+    history.take("answer")
+    assert history.take("change")["outcome"] == "not_paid"
+    history.take("restore")
+    for step in ("serve", "answer", "serve"):
+        history.take(step)
+    assert history.take("repeat")["outcome"] == "not_paid"
+    assert times_paid(history) == [0]
+
+
+def test_a_deposed_writer_with_a_rebuilt_index_sends_nothing_late(history):
+    history.take("pay", "lost answer", 3)
+    history.client.lose_database()
+    history.take("take_over")
+    history.take("wait", hours=25)
+    history.take("type", "elsewhere", words=["balance", "--wallet", SAVINGS])
+    assert times_paid(history) == [0]
+
+
+@pytest.mark.parametrize("place", ["writer", "deposed writer", "standby"])
+@pytest.mark.parametrize("act", ["rescue", "change", "rebroadcast"])
+def test_an_urgent_act_does_not_wait_for_the_store(history, place, act):
+    history.take("pay")
+    [paid] = history.bitcoin.mempool
+    if place != "writer":
+        history.take("take_over")
+    if place == "standby":
+        history.take("begin", "elsewhere")
+    fault = "none" if place == "writer" else "elsewhere"
+    if act == "rebroadcast":
+        history.bitcoin.mempool.clear()
+        history.take("mine")
+    history.client.hangs = True
+    if act == "rebroadcast":
+        history.take("type", fault, words=["balance", "--wallet", SAVINGS])
+    else:
+        history.take(act, fault)
+    assert history.bitcoin.mempool
+    assert (set(history.bitcoin.mempool) == {paid}) == (act == "rebroadcast")
+    assert not history.client.waits
+
+
+def test_the_service_cancels_while_other_payments_wait_for_the_store(history):
+    history.take("pay")
+    history.take("pay", by="token")
+    history.take("change", "killed", 1, pick=1)
+    history.take("serve", "hangs")
+    assert not history.client.waits
+    assert times_paid(history) == [0, 0]
+    history.take("serve", rounds=40)
+    assert times_paid(history) == [0, 1]
+
+
+def test_a_bump_that_waits_for_the_store_gives_way_to_a_cancellation(history):
+    history.take("pay")
+    history.client.meanwhile.append(history.change)
+    history.take("change", command="bump")
+    assert len(history.oracle.requests) == 2
+    assert times_paid(history) == [0]
+
+
+@pytest.mark.parametrize("act", ["change", "rescue"])
+@pytest.mark.parametrize("fault", ["none", "down"])
+def test_only_an_urgent_act_that_the_store_never_saw_holds_the_new_writer(history, act, fault):
+    history.take("pay")
+    history.take("pay", by="token")
+    history.take(act, fault, **({"pick": 1} if act == "change" else {"replaces_payments": True}))
+    for step in ("take_over", "deposit", "serve", "begin"):
+        history.take(step)
+    assert bool(history.client.stored("client-behind")) == (fault == "down")
+    assert times_paid(history) == [0, (act, fault) == ("change", "none")]
+
+
+def test_no_bundle_intent_or_queued_payment_leaves_without_the_store(history, monkeypatch):
+    request_id = history.take("pay", kind="asks")["payment"]["request_id"]
+    assert find_wanted(history.client.datadir, request_id)
+    history.client.hangs = True
+    with pytest.raises(NotKept):
+        find_wanted(history.client.datadir, request_id)
+    payee = history.oracle.bills[0].script, 9_000
+    monkeypatch.setattr("assent._client.paying.has_service", lambda wallet: True)
+    with history.client.opened(SAVINGS) as (client, wallet):
+        with pytest.raises(NotKept):
+            make_intent(client, wallet, history.deposit(), [payee], max_fee_sats=1_000, life_s=60)
+        order = Order(PaymentKind.PAY, (output_of(*payee),), key="queued")
+        with pytest.raises(NotKept):
+            queue_payment(PaymentCommand(wallet, lambda: client), order, batch=False)
+
+
+def test_a_signed_psbt_leaves_only_once_the_store_has_it(history):
+    history.take("pay")
+    [attempt] = history.client.stored("payment-attempt")
+
+    def sign():
+        with history.client.opened(SAVINGS) as (client, _):
+            return sign_psbt(
+                client, SAVINGS, Request(attempt.psbt, "mine", bytes(32)), timeout_s=9, life_s=60
+            )
+
+    history.client.faults.before_writes.append(lambda: setattr(history.client, "hangs", True))
+    for _ in range(2):
+        with pytest.raises(NotKept):
+            sign()
+    history.client.hangs = False
+    assert sign().signatures.final
+
+
+@contextmanager
+def service_with_three_requests(history):
+    """Yield a worker and its connection, whose requests wait for an upload."""
+    for _ in range(3):
+        history.take("pay", by="token")
+    requests = OpenRequests(ignore, history.client.datadir, history.client.keys)
+    with history.client.opened(SAVINGS) as (client, wallet):
+        worker = WalletWorker(client, wallet, requests, ServiceConfig())
+        for _ in range(3):
+            worker.step()
+        assert len(requests.news(wallet.ledger.wallet_id)) == 3
+        assert not history.oracle.requests
+        yield worker, requests
+        requests.reconnect()
+
+
+def test_the_services_payments_share_two_writes_and_each_write_wakes_it(history, monkeypatch):
+    client, woken = history.client, []
+    monkeypatch.setattr("assent.service.rounds.wake_log_watches", woken.append)
+    with service_with_three_requests(history) as (worker, requests):
+        before = client.faults.writes
+        client.upload()
+        assert len(history.oracle.requests) == 3
+        history.cluster.run(ms=500)
+        requests._poll()
+        worker.has_work()
+        worker.step()
+        assert not (history.bitcoin.mempool or woken)
+        client.upload()
+        assert woken
+        worker.step()
+        assert (len(history.bitcoin.mempool), client.faults.writes - before) == (3, 2)
+
+
+def test_a_payment_that_is_withdrawn_while_the_store_hangs_is_never_requested(history):
+    with service_with_three_requests(history) as (worker, _):
+        history.client.hangs = True
+        history.change()
+        worker.has_work()
+        worker.step()
+        history.client.hangs = False
+        history.cluster.run(ms=1_000)
+        history.client.upload()
+        assert len(history.oracle.requests) == 2
