@@ -2,6 +2,7 @@
 import { card, el, folded, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { ruleParts } from "../views/policy.mjs";
+import { technical } from "../views/technical.mjs";
 import { grouped, names, quoted, short, visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
@@ -40,7 +41,7 @@ export function nodeRules(app) {
 nodeRules.live = true;
 
 const useLine = (use) => el("p", { class: "soft" },
-  el("b", {}, names(use.nodes)), ": ", Boolean(use.name) && [el("bdi", {}, quoted(use.name)), ", "], visible(use.rules.join(", ").replaceAll("`", "")));
+  el("b", {}, names(use.nodes)), ": ", Boolean(use.name) && [el("bdi", {}, quoted(use.name)), ", "], visible(technical(use.rules.join(", "))));
 
 function payeeTable(all) {
   if (!all.length) return el("p", { class: "empty" }, t("desk.rules.payees.none"));
