@@ -58,8 +58,9 @@ def token_for_branch(cluster):
     return "granted"
 
 
-def ann_is_answered(cluster):
-    return cluster.run("ann", "payments", "rent", passphrase=True).facts["error"]["code"] == "unknown-payment"
+def check_ann_is_answered(cluster):
+    error = cluster.run("ann", "payments", "rent", passphrase=True).facts["error"]
+    assert error["code"] == "unknown-payment", error
 
 
 def test_devices_follow_the_service_to_another_machine_and_outlive_the_first_coordinator(tmp_path):
@@ -79,7 +80,7 @@ def test_devices_follow_the_service_to_another_machine_and_outlive_the_first_coo
 
         cluster.stop(CLIENT, COORDINATOR, kill=True)
         assert token_for_branch(cluster) == "reads-only"
-        assert ann_is_answered(cluster)
+        check_ann_is_answered(cluster)
         cluster.stop("relay")
         cluster.start("relay")
         eventually(lambda: token_for_branch(cluster) == "reads-only")
@@ -103,7 +104,7 @@ def test_devices_follow_a_takeover_while_the_old_writer_hangs_beside_its_coordin
         cluster.run("standby", "client", "take-over", "--yes", passphrase=True).need()
         cluster.running[CLIENT].send_signal(signal.SIGSTOP)
         eventually(lambda: token_for_branch(cluster) == "granted")
-        assert ann_is_answered(cluster)
+        check_ann_is_answered(cluster)
         cluster.stop(CLIENT, kill=True)
 
 
@@ -131,6 +132,6 @@ def test_calls_are_answered_while_one_machine_after_another_is_upgraded(tmp_path
         for name in order:
             cluster.upgrade(name)
             eventually(lambda: token_for_branch(cluster) == "granted")
-            assert ann_is_answered(cluster)
+            check_ann_is_answered(cluster)
         cluster.stop(COORDINATOR)
         eventually(lambda: token_for_branch(cluster) == "granted")
