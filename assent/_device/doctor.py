@@ -18,6 +18,7 @@ from assent._client.backups.copies import (
 )
 from assent._client.held_programs import HoldReason
 from assent._client.hold.notices import held_wallets
+from assent._client.keeping import may_drive
 from assent._client.members.news import member_news, members_if_known
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
@@ -31,6 +32,7 @@ from assent._device.channels.checks import (
     renewal_problems,
 )
 from assent._device.checklist import Check, open_checks
+from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
@@ -102,6 +104,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems += renewal_problems(client)
     problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
     problems += _check_hold(client)
+    problems += client_store_problems(client, progress)
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)
@@ -158,7 +161,7 @@ def _check_service(datadir: DataDir, client: DataDir, progress: Progress) -> Ite
             "look for the cause in the log of `assent run`, or start it with `assent service run --background`",
         )
     elif is_running is not None:
-        progress(ServiceState(is_running, read_config(datadir).role == "viewer"))
+        progress(ServiceState(is_running, read_config(datadir).role == "viewer", not may_drive(client)))
 
 
 def _check_service_settings(client: DataDir) -> Iterator[Problem]:

@@ -90,6 +90,11 @@ class ProblemCode(StrEnum):
     LOOP_OUT_LOST = "loop-out-lost"
     LOOP_OUT_UNSERVED = "loop-out-unserved"
     RENEWAL_UNFINISHED = "renewal-unfinished"
+    NO_CLIENT_STORE = "no-client-store"
+    FURTHER_CLIENTS = "further-clients"
+    STORE_FAILING = "state-store-failing"
+    STORE_NOT_CURRENT = "state-store-not-current"
+    STORE_UNSETTLED = "state-store-unsettled"
 
     @property
     def is_reminder(self) -> bool:

@@ -95,7 +95,10 @@ def health_command(call: Call, *, roles: tuple[Role, ...]) -> None:
     """
     result = health(_parties(call, roles), needs_service=Role.SERVICE in roles)
     rows = [f"{reason.role or 'device'}: {reason.text} ({reason.code})" for reason in result.reasons]
-    call.output.give(result, "\n".join(call.output.styled(row, Level.WARNING) for row in rows) or "healthy")
+    rows = [call.output.styled(row, Level.WARNING) for row in rows] or ["healthy"]
+    if result.client_store is not None:
+        rows.append(result.client_store.describe())
+    call.output.give(result, "\n".join(rows))
     if not result.ok:
         raise click.exceptions.Exit(StateError.exit_code)
 

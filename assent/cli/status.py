@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -30,6 +31,7 @@ from cluster.protocol.messages.states import ChangeState, Stage, StoreState
 
 if TYPE_CHECKING:
     from assent._client.cluster_status import ClusterStatus, NodeReport
+    from assent._device.monitoring.client_store import ClientStore
 
 __all__ = ["status"]
 
@@ -50,6 +52,7 @@ def status(call: Call) -> None:
     """Show the state of this device: its wallets, policy, peers, alarms and wallet service.
 
     A node or coordinator must be running. On a client, the command asks the coordinators and needs the passphrase.
+    Who writes to a client's state store, and whether that is up to date, is shown without it.
 
     \b
     Examples:
@@ -71,7 +74,7 @@ def status(call: Call) -> None:
             return
     match read_config(datadir).role:
         case "client" | "viewer":
-            _print_cluster(call, datadir)
+            _print_client(call, datadir)
         case "coordinator":
             coordinator = Coordinator(datadir).status()
             _print(call.output, datadir, to_builtins(coordinator), _coordinator_lines(coordinator))
@@ -79,6 +82,29 @@ def status(call: Call) -> None:
             node = Node(datadir).status()
             routed, rows = _routed_beside(datadir)
             _print_with_service(call.output, datadir, to_builtins(node) | routed, [*_lines(node), *rows])
+
+
+def _print_client(call: Call, datadir: DataDir) -> None:
+    """Print a client's status. The store's part depends on neither the passphrase nor a coordinator."""
+    if (store := _client_store(datadir)) is None:
+        _print_cluster(call, datadir)
+    elif store.role == "writer" and (not call.passphrase.asks or sys.stdin.isatty()):
+        call.output.talk(store.describe())
+        _print_cluster(call, datadir)
+    else:
+        name = read_config(datadir).name
+        facts: dict[str, object] = {"role": "client", "name": name, "network": datadir.network}
+        _print_with_service(call.output, datadir, facts, [f"client {name} on {datadir.network}"])
+
+
+def _client_store(client: DataDir) -> ClientStore | None:
+    from assent._client.keeping import uses_store
+
+    if not uses_store(client):
+        return None
+    from assent._device.monitoring.readings import client_store_of
+
+    return client_store_of(client)
 
 
 def _print_cluster(call: Call, datadir: DataDir) -> None:
@@ -115,12 +141,19 @@ def _routed_lines(facts: CoordinatorStatus) -> list[str]:
 def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
     is_running, is_viewer = is_service_running(datadir), read_config(datadir).role == "viewer"
-    service = [] if is_running is None else [f"  {ServiceState(is_running, is_viewer).describe()}"]
+    service = []
     held = []
     if is_running is not None:
         from assent._client.hold.notices import held_wallets
 
-        held = held_wallets(datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client"))
+        client = datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client")
+        store = _client_store(client)
+        is_standby = store is not None and store.role != "writer"
+        service.append(f"  {ServiceState(is_running, is_viewer, is_standby).describe()}")
+        if store is not None:
+            facts = {**facts, "client_store": store}
+            service += (f"  {line}" for line in (store.describe(), *store.unsettled))
+        held = [] if is_standby else held_wallets(client)
     service += (f"  {wallet.describe()}; {wallet.advice}" for wallet in held)
     _print(output, datadir, {**facts, "service_running": is_running, "held": held}, [*rows, *service])
 

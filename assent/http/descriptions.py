@@ -28,8 +28,8 @@ ERRORS = {
     429: "Too many requests, or too many queued or unsigned payments. Repeat the request later.",
     431: "The headers are too large.",
     500: "An internal error. The request may have taken effect, so repeat it unchanged.",
-    503: "The service is busy, or lacks its chain backend or a channel's host. The request may have taken effect, "
-    "so repeat it unchanged.",
+    503: "The service is busy, lacks its chain backend or a channel's host, waits for its state store "
+    "(`store-pending`), or is a standby (`not-writer`). The request may have taken effect, so repeat it unchanged.",
 }
 
 PUBLIC_NAMES = {
@@ -191,6 +191,12 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "": "The result of a health check.",
         "ok": "True if all is well.",
         "reasons": "What is wrong.",
+        "client_store": "Present if the client has a state store.",
+    },
+    "StoreHealth": {
+        "": "The role of this copy of the client.",
+        "writer": "True on the writer, and false on a standby.",
+        "up_to_date": "True if this is the writer, and the state store has confirmed all of its records.",
     },
     "InvoiceProgress": {
         "": "How far the payment of a Lightning invoice has come.",

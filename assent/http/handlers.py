@@ -409,7 +409,7 @@ class Handlers:
         """Return the health of this device's processes."""
 
         def read() -> Health:
-            return health(device_parties(self._datadir), needs_service=True)
+            return health(device_parties(self._datadir), needs_service=True, needs_writer=True)
 
         result = await self._health.get(None, lambda: self._monitoring.run(read))
         return Reply(result, 200 if result.ok else 503)

@@ -338,9 +338,10 @@ ROUTES = (
         "/healthz",
         None,
         "Check the health",
-        "Checks this device's processes. The reply has no amounts and no names.",
+        "Checks this device's processes. The reply has no amounts and no names. A standby answers 503, so a "
+        "load balancer finds the writer.",
         Health,
-        {200: "All is well.", 503: "Something is wrong."},
+        {200: "All is well.", 503: "Something is wrong, or this is a standby."},
         needs_token=False,
     ),
     Route(

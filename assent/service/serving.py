@@ -81,6 +81,10 @@ def serve(
             keys = party.keys(seed)
             if party.roster is not None:
                 check_member(party)
+        if (datadir.path / "state-store.former").exists():
+            from assent.service.store_keeper import tell_former_stores
+
+            Thread(target=tell_former_stores, args=(progress, datadir, keys), daemon=True).start()
         contact = _start_keeper(progress, datadir, keys) if watch.has_store else lambda: None
         if not watch.has_changed():
             _drive(progress, datadir, keys, contact, on_ready, lambda: is_stopped() or watch.has_changed())

@@ -8,14 +8,17 @@ from contextlib import closing
 
 from assent._client.file_watch import FileWatch, wake_log_watches
 from assent._client.keeping import keep_all
+from assent._client.stored_log.former import close_former
 from assent._device.monitoring.service_status import StoreContact
 from assent.events import Event, Progress
 from assent.service.events import ServiceTrouble
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
 
-__all__ = ["StoreKeeper"]
+__all__ = ["StoreKeeper", "tell_former_stores"]
 
 _POLL_S = 5.0
+_TELL_FORMER_S = 60.0
 _PAUSE_S, _RETRY_S = 0.25, 1.0
 
 _FIRST_ANSWER_S = 1.0
@@ -70,3 +73,11 @@ class StoreKeeper:
                 self.step()
                 self._has_tried.set()
                 watch.wait(_PAUSE_S if self.contact.is_confirmed else _RETRY_S, self._poll_at_s)
+
+
+def tell_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    """Keep trying until every store that the client has left knows that."""
+    while untold := close_former(datadir, keys):
+        text = "it does not know yet that this client has left, so a standby could take over its old log"
+        progress(ServiceTrouble(f"state store {untold[0]}", "store-pending", text))
+        time.sleep(_TELL_FORMER_S)

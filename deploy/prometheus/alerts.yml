@@ -78,11 +78,23 @@ groups:
         annotations:
           summary: "Wallet {{ $labels.wallet }} is due for a test signature."
       - alert: AssentStateStoreFailing
-        expr: assent_state_store_up == 0
+        expr: assent_state_store_up{role!="service"} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The records of the {{ $labels.role }} {{ $labels.name }} do not reach its state store."
+      - alert: AssentClientStoreFailing
+        expr: assent_state_store_up{role="service"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The client {{ $labels.name }} cannot use its state store, so new payments wait."
+      - alert: AssentNotOneWriter
+        expr: sum by (name) (assent_client_writer and assent_up == 1) != 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The client {{ $labels.name }} has no running writer, or more than one."
       - alert: AssentChainBackendDown
         expr: assent_chain_backend_up == 0
         for: 5m

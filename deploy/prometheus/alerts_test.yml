@@ -190,6 +190,32 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, role: node, name: a}
             exp_annotations: {summary: "The records of the node a do not reach its state store."}
+  - name: AssentClientStoreFailing
+    interval: 1m
+    input_series:
+      - series: assent_state_store_up{role="service", name="a"}
+        values: 1+0x9 0+0x20
+    alert_rule_test:
+      - {alertname: AssentClientStoreFailing, eval_time: 11m, exp_alerts: []}
+      - alertname: AssentClientStoreFailing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: service, name: a}
+            exp_annotations: {summary: "The client a cannot use its state store, so new payments wait."}
+  - name: AssentNotOneWriter
+    interval: 1m
+    input_series:
+      - series: assent_client_writer{role="service", name="a"}
+        values: 1+0x9 0+0x20
+      - series: assent_up{role="service", name="a"}
+        values: 1+0x30
+    alert_rule_test:
+      - {alertname: AssentNotOneWriter, eval_time: 11m, exp_alerts: []}
+      - alertname: AssentNotOneWriter
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, name: a}
+            exp_annotations: {summary: "The client a has no running writer, or more than one."}
   - name: AssentChainBackendDown
     interval: 1m
     input_series:

@@ -14,19 +14,24 @@ import pytest
 from money.test_channel_money import LARGE_MSAT, is_idle, written
 from worlds.channel_client import Purse, lay_down
 from worlds.served import FRIEND
+from worlds.stored_clients import Faults, turn_on
 from worlds.stripped import strip
 from worlds.waiting import PATIENCE_S
 
 from assent._client.channels import history
 from assent._client.channels.stored_capacity import read_totals
+from assent._client.keeping import role_file
 from assent._client.payment_state.ledger import Ledger
+from assent._client.stored_log.uploader import forget_uploader
 from assent._client.tokens.connections import AppLimits, Connections, create_connection
 from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http.nwc import paying, transactions
 from assent.http.nwc.methods import Methods
 from assent.ui.entries import entries_of
 from cluster.errors import StateError
+from cluster.process.config_edit import store_state_store
 from cluster.process.party import opened
+from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.payments import ChannelResultRecord
 from cluster.protocol.records.tokens import Scope
 from cluster.signer.node.owner_commands import Answer, Freeze
@@ -503,3 +508,28 @@ def test_a_freeze_fails_new_payments_but_not_a_live_one(apps, cluster):
     cluster.peer.release()
     assert apps.paid(cluster.peer_invoice(5_000)[0]) == "PAYMENT_FAILED"
     assert apps.outcome(task) == receipt(preimage)
+
+
+def test_an_app_gets_no_invoice_and_no_refusal_while_the_store_is_down(apps, cluster, tmp_path, monkeypatch):
+    def answer(task):
+        apps.loop.run_until_complete(task)
+        return apps.outcome(task)
+
+    datadir, faults = apps.purse.datadir, Faults().install(monkeypatch)
+    monkeypatch.setattr("assent.http.nwc.paying._STORE_RETRY_S", 0)
+    made = apps.call("make_invoice", amount=1_000)
+    turn_on(datadir, Seed(bytes(range(32))).keys("regtest"), cluster.roster.cluster_id, tmp_path / "store")
+    try:
+        assert answer(apps.send("lookup_invoice", payment_hash="00" * 32)) == "NOT_FOUND"
+        faults.is_down = True
+        assert answer(apps.send("lookup_invoice", payment_hash="00" * 32)) == "INTERNAL"
+        refused = apps.send("pay_invoice", invoice=made["invoice"])
+        assert answer(apps.send("list_transactions")) == "INTERNAL"
+        assert answer(apps.send("make_invoice", amount=2_000)) == "INTERNAL"
+        assert not refused.done()
+        faults.is_down = False
+        assert answer(refused) == "PAYMENT_FAILED"
+    finally:
+        store_state_store(datadir, None)
+        role_file(datadir).unlink()
+        forget_uploader(datadir)

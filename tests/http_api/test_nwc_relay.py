@@ -21,6 +21,8 @@ from websockets.frames import Frame, Opcode
 from websockets.sync.client import connect
 from worlds.homely import Home
 from worlds.nwc import INFO, NOTIFICATION_44, REQUEST, RESPONSE, NwcApp
+from worlds.paper_money import a_home
+from worlds.stored_clients import Faults, turn_on
 from worlds.waiting import PATIENCE_S, eventually
 
 from assent._client.public_config import PublicConfig
@@ -429,3 +431,15 @@ def test_hostile_frames_reach_no_method_and_disturb_no_app(site: Site) -> None:
         assert is_open(app) and not (site.wallet.asked or site.logged or app.unread)
 
     check()
+
+
+def test_no_link_works_before_the_store_has_answered(tmp_path, monkeypatch: Patch) -> None:
+    home, faults = a_home(tmp_path), Faults().install(monkeypatch)
+    with Site(home, monkeypatch) as site:
+        link = site.link()
+        turn_on(site.datadir, site.keys, home.world.roster.cluster_id, tmp_path / "store")
+        faults.is_down = True
+        with pytest.raises(InvalidStatus):
+            site.app(link)
+        faults.is_down = False
+        assert site.app(link).call("get_info")

@@ -61,7 +61,10 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
         "alarm": Metric(
             "1 for each alarm in `assent status`, by the node that it is about.", ("code", "about")
         ),
-        "state_store_up": Metric("1 if the node's records reach its state store."),
+    },
+    "Nodes and clients with a state store": {
+        "client_writer": Metric("1 if this copy of the client is the writer, and 0 on a standby."),
+        "state_store_up": Metric("1 if the records reach the state store."),
         "state_store_lag_records": Metric("Records that the state store lacks."),
     },
     "Nodes whose policy names oracles, and oracles": {

@@ -47,6 +47,7 @@ class ReasonCode(StrEnum):
     SETTINGS_UNUSABLE = "settings-unusable"
     HTTP_NOT_LISTENING = "http-not-listening"
     PROGRAMS_HELD = "programs-held"
+    STANDBY = "standby"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -76,6 +77,7 @@ REASON_TEXTS = {
     ),
     ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without one of its listeners; see `assent doctor`",
     ReasonCode.PROGRAMS_HELD: "the client may have missed payments, so programs or payments wait; see `assent doctor`",
+    ReasonCode.STANDBY: "this HTTP API belongs to a standby; send requests to the writer",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -94,17 +96,34 @@ class Reason(Struct, frozen=True):
     text: str
 
 
-class Health(Struct, frozen=True):
+class StoreHealth(Struct, frozen=True):
+    """Whether this device's client is the writer, and whether its state store has confirmed all of its records."""
+
+    writer: bool
+    up_to_date: bool
+
+    def describe(self) -> str:
+        """Return both in one line."""
+        if not self.writer:
+            return "the client here is a standby"
+        return (
+            f"the client here is the writer; its state store is {'' if self.up_to_date else 'not '}up to date"
+        )
+
+
+class Health(Struct, frozen=True, omit_defaults=True):
     """The result of a health check. `ok` is True if there are no `reasons`."""
 
     ok: bool
     reasons: tuple[Reason, ...]
+    client_store: StoreHealth | None = None
 
 
-def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Health:
+def health(datadirs: Iterable[DataDir], *, needs_service: bool = False, needs_writer: bool = False) -> Health:
     """Check the processes of these parties. This reads only a stopped client's records, and raises no ClusterError.
 
     With `needs_service`, even the wallet service of a client that is alone and has no service.yaml must be running.
+    With `needs_writer`, a standby is unhealthy, so that a load balancer sends it nothing.
     """
     try:
         readings = read_parties(datadirs, needs_service=needs_service)
@@ -116,7 +135,12 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Healt
         for reading in readings
         for code in faults_of(reading)
     )
-    return Health(not reasons, reasons)
+    if (store := next((reading.store for reading in readings if reading.store), None)) is None:
+        return Health(not reasons, reasons)
+    shown = StoreHealth(store.role == "writer", store.lag_records == 0 and not store.is_failing)
+    if needs_writer and not shown.writer:
+        reasons += (Reason(ReasonCode.STANDBY, Role.SERVICE, REASON_TEXTS[ReasonCode.STANDBY]),)
+    return Health(not reasons, reasons, shown)
 
 
 def faults_of(reading: Reading) -> list[ReasonCode]:
@@ -125,7 +149,8 @@ def faults_of(reading: Reading) -> list[ReasonCode]:
         case NodeStatus() as node:
             return list(_node_faults(node))
         case ServiceStatus() as service:
-            return list(dict.fromkeys(_service_faults(service, reading.datadir.network)))
+            store = [ReasonCode.STATE_STORE_FAILING] if reading.store and reading.store.is_failing else []
+            return [*store, *dict.fromkeys(_service_faults(service, reading.datadir.network))]
         case OracleStatus() as oracle if oracle.silent:
             return [ReasonCode.OWN_ORACLE_SILENT]
         case None if reading.is_removed:

@@ -55,7 +55,8 @@ class _Scrape:
 
 def _samples(reading: Reading) -> Iterator[Sample]:
     yield from process_samples(reading, _version())
-    if reading.role is Role.SERVICE:
+    # A standby's figures are old, and would raise alerts about payments that the writer has finished.
+    if reading.role is Role.SERVICE and (reading.store is None or reading.store.role == "writer"):
         from assent._device.monitoring.wallet_samples import wallet_samples
 
         yield from wallet_samples(reading)

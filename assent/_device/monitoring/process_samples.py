@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.channel_samples import channel_samples
 from assent._device.monitoring.checks import faults_of, is_store_working
+from assent._device.monitoring.client_store import ClientStore
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
@@ -26,6 +27,8 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
     yield Sample("healthy", not faults)
     yield from (Sample("unhealthy_reason", 1, (code,)) for code in faults)
     yield from (Sample("wallet_threshold", wallet.t, (wallet.name,)) for wallet in reading.wallets)
+    if reading.store is not None:
+        yield from _client_store(reading.store)
     match reading.status:
         case NodeStatus() as node:
             heard = {peer.name: peer.heard_s is not None and not peer.hidden for peer in node.heads.peers}
@@ -46,6 +49,14 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
         case OracleStatus() as oracle:
             yield Sample("own_oracle_signing", not oracle.silent)
             yield Sample("own_oracle_attesting", not oracle.silent)
+
+
+def _client_store(store: ClientStore) -> Iterator[Sample]:
+    yield Sample("client_writer", store.role == "writer")
+    if store.is_failing or store.is_confirmed:
+        yield Sample("state_store_up", not store.is_failing)
+    if store.lag_records is not None:
+        yield Sample("state_store_lag_records", store.lag_records)
 
 
 def _member(status: NodeStatus | CoordinatorStatus, peers: Mapping[str, bool]) -> Iterator[Sample]:

@@ -11,6 +11,7 @@ from typing import TypeVar
 from msgspec import Struct, ValidationError, convert
 
 from assent._client.service_config import service_file
+from assent._device.monitoring.client_store import ClientStore, read_client_store
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
@@ -23,7 +24,15 @@ from cluster.process.party import opened, public_file
 from cluster.protocol.roster.public_part import read_public_part
 from cluster.protocol.roster.roster import RosterError
 
-__all__ = ["stopped_parts", "OracleStatus", "Reading", "Role", "device_parties", "read_parties"]
+__all__ = [
+    "stopped_parts",
+    "OracleStatus",
+    "Reading",
+    "Role",
+    "client_store_of",
+    "device_parties",
+    "read_parties",
+]
 
 _Reply = TypeVar("_Reply", bound=Struct)
 
@@ -59,6 +68,7 @@ class Reading:
         status: None if the process did not answer, or is a wallet service too old to report its status.
         wallets: the wallets of a node or a coordinator.
         is_removed: the party is a client or viewer that knows that it is no member any more.
+        store: the state store of a client that has one.
     """
 
     datadir: DataDir
@@ -69,6 +79,7 @@ class Reading:
     status: NodeStatus | CoordinatorStatus | ServiceStatus | OracleStatus | None = None
     wallets: tuple[WalletShown, ...] = ()
     is_removed: bool = False
+    store: ClientStore | None = None
 
 
 def device_parties(datadir: DataDir, roles: Collection[Role] = ()) -> list[DataDir]:
@@ -104,11 +115,25 @@ def read_parties(datadirs: Iterable[DataDir], *, needs_service: bool) -> list[Re
     parties = [_identify(datadir) for datadir in datadirs]
     needs_service = needs_service or any(party.role is Role.NODE for party in parties)
     with ThreadPoolExecutor(len(Role)) as pool:
-        readings = list(pool.map(_ask, parties))
+        readings = list(map(_with_store, pool.map(_ask, parties)))
     return [
         reading if needs_service or not _is_optional(reading) else replace(reading, is_required=False)
         for reading in readings
     ]
+
+
+def client_store_of(client: DataDir) -> ClientStore | None:
+    """Return the state of a client's store, or None if it has none."""
+    if read_client_store(client, None) is None:
+        return None
+    return _with_store(_ask(_identify(client))).store
+
+
+def _with_store(reading: Reading) -> Reading:
+    if reading.role is not Role.SERVICE:
+        return reading
+    contact = reading.status.store if isinstance(reading.status, ServiceStatus) else None
+    return replace(reading, store=read_client_store(reading.datadir, contact))
 
 
 def _is_optional(reading: Reading) -> bool:

@@ -45,9 +45,13 @@ class ServiceState(Event, frozen=True):
 
     is_running: bool
     is_viewer: bool = False
+    is_standby: bool = False
 
     def describe(self) -> str:
         """Return the state, and what it means for payments."""
+        if self.is_standby:
+            state = "running, and idle until" if self.is_running else "off; start it before or after"
+            return f"wallet service: {state} `assent client take-over`"
         if self.is_viewer:
             state = "running" if self.is_running else "off; the HTTP API and webhooks need `assent run`"
             return f"wallet service: {state}"

@@ -13,12 +13,14 @@ from worlds.waiting import eventually
 
 from assent._client.keeping import role_file
 from assent._client.service_config import service_file
-from assent._client.stored_log.remote import upload_lock
+from assent._client.stored_log.former import record_leaving
+from assent._client.stored_log.remote import local_log, upload_lock
 from assent._client.stored_log.role import Role, read_role
 from assent._device.processes.processes import is_ready
 from assent._device.processes.program import started
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
 from cluster.process.control_socket import control_call
 from cluster.process.party import unseal_seed
@@ -54,6 +56,9 @@ def test_one_process_gets_a_store_is_deposed_takes_over_and_leaves(tmp_path):
     home, datadir = a_home(tmp_path), DataDir(tmp_path / "client", "regtest")
     keys = home.world.keys["client"]
     api = ApiClient(free_port(), new_token(datadir, keys), home.wallet.charter.name)
+    with datadir.config_file.open("a") as config:
+        config.write(f"chain: 127.0.0.1:{free_port()}\n")
+        config.write(f"coordinators: {{coord: 'tcp://127.0.0.1:{free_port()}'}}\n")
     service_file(datadir).touch(0o600)
     service_file(datadir).write_text(f"http: {{listen: {api.port}}}")
     with running(datadir):
@@ -64,10 +69,14 @@ def test_one_process_gets_a_store_is_deposed_takes_over_and_leaves(tmp_path):
         take_over(standby_of(datadir, keys, tmp_path / "office"), keys)
         eventually(lambda: read_role(datadir).role is Role.STANDBY)
         assert api.post("addresses", {"key": "ann"}).error == (503, "not-writer")
+        assert [reason["code"] for reason in api.get("/healthz")["reasons"]] == ["standby"]
         take_over(datadir, keys)
         eventually(lambda: status_of(lambda: api.post("addresses", {"key": "ann"})) == 200)
+        with local_log(datadir) as log:
+            record_leaving(datadir, log, read_config(datadir).state_store)
         store_state_store(datadir, None)
         role_file(datadir).unlink()
+        eventually(lambda: not (datadir.path / "state-store.former").exists())
         eventually(lambda: contact(datadir).get("is_off"))
     with upload_lock(backup) as hanging, running(backup):
         eventually(lambda: control_call(backup.control_socket, {"do": "status"})["wallets"])

@@ -1,0 +1,75 @@
+"""The checks of `assent doctor` on whether a client survives the loss of its machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from assent._client.tokens.tokens import has_expired, read_tokens
+from assent._device.monitoring.client_store import ClientStore
+from assent._device.monitoring.readings import client_store_of
+from assent._device.problems import Problem, ProblemCode, Reminder
+from assent.events import Event, Progress
+from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
+
+__all__ = ["client_store_problems"]
+
+
+class StoreChecked(Event, frozen=True):
+    """The state of a client's store, which has no problem."""
+
+    store: ClientStore
+
+    def describe(self) -> str:
+        """Return who writes, and whether the store is up to date."""
+        return self.store.describe()
+
+
+def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Problem]:
+    """Yield the findings about the client in `client`, if there is one."""
+    if not client.config_file.exists():
+        return
+    if (store := client_store_of(client)) is not None:
+        yield from _check_store(store, progress)
+    if store is None or store.role == "writer":
+        with suppress(ClusterError):  # reminders must not change the exit code
+            yield from _reminders(client, has_store=store is not None)
+
+
+def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
+    if store.unsettled:
+        text = "the store's log lacks something that this computer did, such as a stop or a revocation"
+        fix = "list it with `assent store unsettled`, and settle it at the writer"
+        yield Problem(ProblemCode.STORE_UNSETTLED, text, fix)
+    if store.is_failing:
+        fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
+        yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)
+    elif store.role == "behind" or (store.lag_records and not store.is_confirmed):
+        fix = "let the wallet service catch up; `assent run` starts it"
+        yield Reminder(ProblemCode.STORE_NOT_CURRENT, store.describe(), fix)
+    else:
+        progress(StoreChecked(store))
+
+
+def _reminders(client: DataDir, *, has_store: bool) -> Iterator[Problem]:
+    with opened(client, "client") as party:
+        if party.is_viewer or party.roster is None:
+            return
+        others = [entry.name for entry in party.roster.clients if entry.identity != party.part.identity]
+        tokens = [] if has_store else read_tokens(party)
+    if any(token.revoked_ms is None and not has_expired(token.record) for token in tokens):
+        yield Reminder(
+            ProblemCode.NO_CLIENT_STORE,
+            "this client has tokens but no state store, so its tokens, idempotency keys and open payments "
+            "would be lost with this machine",
+            "run `assent store use WHERE`, and prepare another computer with `assent client standby`",
+        )
+    if has_store and others:
+        yield Reminder(
+            ProblemCode.FURTHER_CLIENTS,
+            f"the clients with keys of their own ({', '.join(others)}) are outside the store's promises: "
+            "if one is used, it can pay a key again that this client has paid",
+            "pay through this client only; to survive its loss, use `assent client standby`",
+        )
