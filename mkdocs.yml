@@ -76,6 +76,7 @@ nav:
           - guides/run-with-compose.md
           - guides/monitor.md
           - guides/run-an-oracle.md
+          - guides/survive-a-lost-server.md
           - guides/keep-state-elsewhere.md
           - guides/audit-a-cluster.md
           - guides/upgrade.md

@@ -8,17 +8,23 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 
 from assent._client.client_device import first_client
+from assent._client.keeping import uses_store
 from assent._client.members.boards import present_roster
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
+from assent._client.stored_log.role import Role, read_role, standby_text
 from assent._device.datadir import clear_half_made, make_datadir, make_part
+from assent._device.recover.stored_client import become_standby, has_log
+from assent.events import ignore
 from assent.node import Node
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import import_records
 from cluster.errors import ClusterError, ConfigError, Refused, StateError
+from cluster.io.state_store.config import StoreLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config
 from cluster.protocol.keys.sealed import KdfCost
@@ -57,6 +63,7 @@ def enable_client(
     if config.role != "node":
         raise ConfigError(f"{datadir.path}: run this command on a computer with a node", code="wrong-role")
     if target.seed_file.exists():
+        _refuse_standby(target)
         return read_config(target).name
     roster = present_roster(node)
     wallets = [wallet.name for wallet in node.wallets() if wallet.stage == Stage.COMPLETE]
@@ -72,12 +79,31 @@ def enable_client(
         raise StateError(
             "the roster has no client for this computer; see `assent member add`", code="not-in-roster"
         )
-    own = _client_config(config, entry.name)
+    own = replace(_client_config(config, entry.name), state_store=_own_store(config, seed))
     clear_half_made(target)
     part, records = make_part(own, seed, "", (), entry.person), _records(node, roster, wallets)
     make_datadir(target, own, seed, part, passphrase, cost, records=records)
+    if own.state_store is not None:
+        become_standby(target, seed.keys(roster.network), roster.cluster_id, ignore)
     seed.wipe()
+    _refuse_standby(target)
     return entry.name
+
+
+def _refuse_standby(client: DataDir) -> None:
+    if uses_store(client) and (role := read_role(client)).role is not Role.WRITER:
+        raise StateError(standby_text(role), code="not-writer")
+
+
+def _own_store(node: Config, seed: Seed) -> StoreLocation | None:
+    """Return the node's store if this client has a log there, as after the loss of the client's folder."""
+    if node.state_store is not None:
+        location = replace(node.state_store, store_id="")
+        with suppress(
+            ClusterError
+        ):  # a store that is down must not lock the owner out, and the client is held
+            return location if has_log(location, seed.keys(node.network)) else None
+    return None
 
 
 def _check_service_is_silent(datadir: DataDir, wallet: str) -> None:

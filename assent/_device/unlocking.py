@@ -7,11 +7,15 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from assent._client.keeping import uses_store
 from assent._client.relayed.connection import shares_a_client
+from assent._client.stored_log.relaying import relaying_node
 from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
-from cluster.process.lending import TOKEN_BYTES, store_token, token_file
+from cluster.io.storage.datadir import DataDir
+from cluster.process.lending import TOKEN_BYTES, lent_keys, store_token, token_file
+from cluster.process.party import own_identity_beside
 from cluster.process.shells import current_shell
 
 __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
@@ -46,8 +50,14 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
     token = os.urandom(TOKEN_BYTES)
     node.unlock(token, duration_s * 1000, owner_signer(), shell=current_shell())
     store_token(path, token)
-    has_client = node.datadir.beside("client").config_file.exists()
-    return UnlockedTerminal(duration_s, can_pay=has_client or shares_a_client(node.datadir))
+    return UnlockedTerminal(duration_s, can_pay=_can_pay(node.datadir))
+
+
+def _can_pay(node: DataDir) -> bool:
+    client = node.beside("client")
+    if not client.config_file.exists() or relaying_node(client):
+        return shares_a_client(node)
+    return not uses_store(client) or lent_keys(client, own_identity_beside(client.database)) is not None
 
 
 def lock_terminals(node: Node) -> None:

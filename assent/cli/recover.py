@@ -18,6 +18,7 @@ from assent._device.recover.common import Prompts, Recovered, RecoveryOptions
 from assent._device.recover.coordinator import recover_coordinator
 from assent._device.recover.from_backups import recover_from_backups
 from assent._device.recover.from_store import recover_from_store, store_location
+from assent._device.recover.stored_client import recover_stored_client
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
@@ -27,6 +28,7 @@ from assent.cli.seed_phrase import read_words
 from assent.events import Level, Progress
 from cluster.errors import ConfigError, UsageError
 from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.io.state_store.config import StoreLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Seed
 
@@ -111,7 +113,7 @@ class _TerminalPrompts:
     default="",
     metavar="WHERE",
     help=(
-        "Restore a node from its state store (the encrypted copy of its records) instead of from wallet "
+        "Restore a node or client from its state store (the encrypted copy of its records) instead of from wallet "
         "backups. WHERE is a directory, the URL of a VSS server, or a postgresql:// URL."
     ),
 )
@@ -254,10 +256,7 @@ def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress:
     if given.from_store and options.epoch:
         raise _conflict("a state store restores its newest epoch; omit --epoch, or use --backup")
     if given.from_store:
-        location = store_location(
-            given.from_store, given.store_id, given.store_token_file, given.store_ca_file
-        )
-        return recover_from_store(options, location, NETWORKS, given.anchor, prompts, progress)
+        return recover_from_store(options, _location(given), NETWORKS, given.anchor, prompts, progress)
     anchor = "" if given.anchor is None else str(given.anchor)
     if anchor:
         check_anchor_path(anchor)
@@ -289,14 +288,22 @@ def _coordinator(
 def _client(
     options: RecoveryOptions, role: str, given: _Sources, prompts: Prompts, progress: Progress
 ) -> Recovered:
-    if given.from_store or given.anchor is not None:
-        raise _conflict("--from-store and --anchor are only for --role node")
+    if given.anchor is not None or (given.from_store and role != "client"):
+        raise _conflict("--anchor is only for --role node, and --from-store for a node or a client")
+    if given.from_store:
+        if given.backups or given.roster_file or options.epoch or options.next_receive or options.next_change:
+            raise _conflict("a client's state store has all its records; give only --from-store, or omit it")
+        return recover_stored_client(options, _location(given), NETWORKS, prompts, progress)
     if role == "person" and (given.backups or options.next_receive or options.next_change):
         raise _conflict(
             "--role person needs only the seed phrase and --roster; omit --backup, --next-receive and --next-change"
         )
     _require_name(options, role)
     return recover_client(options, role, given.roster_file, given.backups, prompts, progress)
+
+
+def _location(given: _Sources) -> StoreLocation:
+    return store_location(given.from_store, given.store_id, given.store_token_file, given.store_ca_file)
 
 
 def _require_name(options: RecoveryOptions, role: str) -> None:

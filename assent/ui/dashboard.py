@@ -14,6 +14,7 @@ from assent._client.chosen_client import chosen_client
 from assent._client.client_device import first_client
 from assent._client.members.boards import known_board
 from assent._client.records import wallets_of_client
+from assent._client.stored_log.relaying import relaying_node
 from assent.events import Event, Level, Progress
 from assent.phone.reports import HERE
 from assent.ui import acts
@@ -77,7 +78,7 @@ class Dashboard:
         if config.role == "coordinator":
             raise ConfigError(f"{datadir.path}: a coordinator has no wallet to show", code="wrong-role")
         beside, notes = datadir.beside("client"), Notes(datadir)
-        has_client = config.role == "node" and beside.config_file.exists()
+        has_client = config.role == "node" and beside.config_file.exists() and not relaying_node(beside)
         self._client = datadir if config.is_client_or_viewer else beside if has_client else None
         self._node = node = NodeSeat(datadir) if config.role == "node" else None
         self._treasurer = treasurer = Treasurer(datadir, notes, progress) if config.role == "person" else None

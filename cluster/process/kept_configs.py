@@ -18,7 +18,9 @@ LOOK_EVERY_S = 1.0
 
 
 def with_kept(config: Config, kept: Config) -> Config:
-    """Return `config` with the chain backends, the proxy, the oracles, the payers and the history limit of `kept`."""
+    """Return `config` with the chain backends, proxy, oracles, payers, history limit and client's store of `kept`."""
+    if config.role == "client":  # without its store, a restored client would pay beside the writer
+        config = replace(config, state_store=kept.state_store)
     door = None
     if kept.door is not None and kept.door.payers is not None:
         door = type(kept.door)(payers=kept.door.payers)

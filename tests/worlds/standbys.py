@@ -17,16 +17,17 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
 
+PAYEE = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 QUICK = ("--kdf-memory", "19")
 
 
 class Computers:
     """Call it with a computer's name and a command. The first writer is `client`, and `node0` has a node."""
 
-    def __init__(self, root: Path, monkeypatch, capsys):
+    def __init__(self, root: Path, monkeypatch, capsys, *, has_faults=True):
         self.root, self.home, self._capsys = root, a_home(root), capsys
         self.pocket = Pocket(self.home, monkeypatch, capsys)
-        self.faults = Faults().install(monkeypatch)
+        self.faults = Faults().install(monkeypatch) if has_faults else None
         monkeypatch.setattr("assent._device.stores.takeover.ask_for_missed", lambda *_: True)
         self.said = ""
         for name in ("store", "other"):
@@ -42,7 +43,7 @@ class Computers:
         result = json.loads(out)
         error = result.get("error") or result.get("finding") or {}
         assert (error.get("code", ""), bool(exit_code)) == (fails, bool(fails)), (out, self.said)
-        assert "\n" not in error.get("message", "")
+        assert "\n" not in error.get("text", "")
         return result
 
     def client(self, at):
@@ -66,6 +67,14 @@ class Computers:
     def index(self, at, key):
         """Return the index of the address that `key` has, or now gets."""
         return self(at, "receive", "--key", key)["index"]
+
+    def pay(self, at, key, fails=""):
+        return self(
+            at, "pay", PAYEE, "20000", "sat", "--fee", "2sat/vB", "--key", key, "--wait", "1s", fails=fails
+        )
+
+    def resume(self, at):
+        self(at, "service", "resume", "--next-index", "0", "--forget-keys")
 
     def hold(self, at):
         with opened(self.client(at), "client") as party:

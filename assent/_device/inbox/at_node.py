@@ -94,9 +94,15 @@ def _find_payment(node: Node, typed: str) -> Found[Matter]:
     from assent._client.payments.request_ids import PaymentRequest, request_at_client
     from assent._client.relayed.connection import ServiceConnection, shares_a_client
     from assent._client.relayed.reading import fetch_payments
+    from assent._client.stored_log.relaying import relaying_node
 
     client, payment, trouble = node.datadir.beside("client"), None, ""
-    if typed and client.config_file.exists() and read_config(client).role == "client":
+    if (
+        typed
+        and client.config_file.exists()
+        and read_config(client).role == "client"
+        and not relaying_node(client)
+    ):
         payment = request_at_client(client, typed)
     for wallet in node.wallets() if typed and payment is None and shares_a_client(node.datadir) else ():
         try:

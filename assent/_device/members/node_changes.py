@@ -7,13 +7,15 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from assent._client.keeping import uses_store
 from assent._device.members.devices import node_named
-from assent._device.members.voters import Voter
+from assent._device.members.voters import NodeVoter, Voter
 from cluster.admin.member_checks import removal, spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.node_changes import dealers_left
 from cluster.errors import UsageError
 from cluster.process.device_connection import now
+from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.channel_changes import change_obstacle
 from cluster.protocol.members.device_members import beside
@@ -35,6 +37,8 @@ class Cluster:
     shown: MembersShown
     origins: tuple[Origin, ...]
     wall_ms: int
+    writer: bytes = b""
+    """The identity of the client whose writer is on the proposer's device, if there is one."""
 
     @classmethod
     def at(cls, voter: Voter) -> Cluster:
@@ -45,16 +49,21 @@ class Cluster:
             for target in board.history.current.targets.values()
             if board.me in target.holders and target.origin.wallet_id not in board.charters
         )
-        return cls(board, voter.shown(), (*voter.origins(), *awaited), now().wall_ms)
+        return cls(board, voter.shown(), (*voter.origins(), *awaited), now().wall_ms, _writer_beside(voter))
 
     def holders(self, origin: Origin) -> tuple[bytes, ...]:
         """Return the nodes whose shares of a key count."""
         chain = self.board.history.shares.get(origin.key_id)
         return origin.members if chain is None else chain.current.target.holders
 
-    def companions(self, node: bytes) -> tuple[Member, ...]:
-        """Return the present clients and coordinators on a node's device."""
-        return tuple(m for m in beside(self.board, node) if m.identity in self.board.history.current.members)
+    def companions(self, node: bytes, way: Exit = Exit.RETIRED) -> tuple[Member, ...]:
+        """Return the present clients and coordinators on a node's device.
+
+        A client that the proposer has taken over is no longer there, but a thief of that device has its key.
+        """
+        moved = b"" if way is Exit.STOLEN or node == self.board.me else self.writer
+        present = self.board.history.current.members.keys() - {moved}
+        return tuple(member for member in beside(self.board, node) if member.identity in present)
 
     def dealable(self, leaving: Mapping[bytes, Exit], code: str) -> tuple[Origin, ...]:
         """Return the wallets of which enough holders could still deal. Raise UsageError if that excludes them all."""
@@ -112,7 +121,7 @@ def removal_of(
         return others
     leaving = {node.identity: way for node in nodes.values()}
     _check_leaving(cluster, leaving)
-    gone = (m.identity for key in leaving if way >= Exit.LOST for m in cluster.companions(key))
+    gone = (m.identity for key in leaving if way >= Exit.LOST for m in cluster.companions(key, way))
     others = Edits(removed=(*others.removed, *gone), spares=others.spares)
     origins = cluster.dealable(leaving, "node-not-removable")
     edits = node_edits(board, cluster.wall_ms, origins, leaving=leaving, t=t, others=others)
@@ -170,3 +179,11 @@ def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
         f"this device has no wallet{f' {wallet}' if wallet else ''}; `assent wallets` lists them",
         code="unknown-wallet",
     )
+
+
+def _writer_beside(voter: Voter) -> bytes:
+    if not isinstance(voter, NodeVoter) or not uses_store(client := voter.node.datadir.beside("client")):
+        return b""
+    from assent._client.stored_log.role import Role, read_role
+
+    return own_identity_beside(client.database) if read_role(client).role is Role.WRITER else b""

@@ -9,8 +9,9 @@ from assent._device.datadir import make_datadir
 from assent._device.recover.client import client_records
 from assent._device.recover.common import RecoveryOptions, part_of_entry
 from assent._device.recover.coordinator import coordinator_records
-from assent._device.recover.events import CompanionRemoved, CompanionRestored
+from assent._device.recover.events import CompanionRemoved, CompanionRestored, StandbyNotRestored
 from assent._device.recover.settings import restored_config
+from assent._device.recover.stored_client import become_standby
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
@@ -21,7 +22,7 @@ from cluster.process.party import own_identity_beside, seal_seed
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.history import History
 from cluster.protocol.roster.public_part import own_entry
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import ClientEntry, CoordinatorEntry, Roster
 
 __all__ = ["recover_companions"]
 
@@ -37,37 +38,52 @@ def recover_companions(
     kept: Mapping[str, Config],
     progress: Progress,
 ) -> tuple[str, ...]:
-    """When restoring a node, also restore the coordinator and client that ran on the same device. Return their
-    roles.
+    """Restore the coordinator and client whose keys derive from `node_seed`, and return their roles.
 
-    They are recognised in the roster by their keys, which derive from `node_seed`. Their data directories go
-    inside the node's. A directory left by an interrupted recovery is kept, and its seed is re-encrypted with
-    `passphrase`. The client of a computer that joined needs no directory until `assent client enable` makes one.
-    A companion that has been removed or replaced is not restored.
+    A directory left by an interrupted recovery is kept, with the new passphrase. A client that has a state store
+    becomes a standby. Otherwise that of a computer that joined waits for `assent client enable`.
     """
     roles = []
+    stored = kept["client"] if "client" in kept and kept["client"].state_store else None
     for role in COMPANION_ROLES:
         seed, datadir = node_seed.beside(role), node.beside(role)
-        identity = seed.keys(roster.network).identity().public
-        if roster.has_left(identity):
-            progress(CompanionRemoved(role, roster.name_of(identity)))
-        entry = roster.coordinator(identity) or roster.client(identity)
-        if entry is None or (role == "client" and first_client(roster) not in {None, entry}):
+        keys = seed.keys(roster.network)
+        if (entry := _entry(roster, role, keys.identity().public, stored, progress)) is None:
             continue
         roles.append(role)
+        config = restored_config(Config(role, entry.name, roster.network), kept)
         if datadir.seed_file.exists():
-            _check_same_party(datadir, identity)
+            _check_same_party(datadir, entry.identity)
             write_private(datadir.seed_file, seal_seed(seed, passphrase, options.cost))
             continue
-        config = restored_config(Config(role, entry.name, roster.network), kept)
         part = part_of_entry(config, seed, entry)
         own_entry(roster, part)
         is_client = role == "client"
         records = client_records(history, backups, options) if is_client else coordinator_records(history)
         make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records)
+        if config.state_store is None:
+            progress(CompanionRestored(role, entry.name))
+        else:
+            become_standby(datadir, keys, roster.cluster_id, progress)
         seed.wipe()
-        progress(CompanionRestored(role, entry.name))
     return tuple(roles)
+
+
+def _entry(
+    roster: Roster, role: str, identity: bytes, stored: Config | None, progress: Progress
+) -> ClientEntry | CoordinatorEntry | None:
+    """Return the companion to restore. `stored` has the settings of the device's client, if that had a store."""
+    if roster.has_left(identity):
+        progress(CompanionRemoved(role, roster.name_of(identity)))
+    if role == "coordinator":
+        return roster.coordinator(identity)
+    entry = roster.client(identity)
+    if stored is None:
+        return entry if first_client(roster) in {None, entry} else None
+    if entry is None or entry.name != stored.name:
+        progress(StandbyNotRestored(stored.name))
+        return None
+    return entry
 
 
 def _check_same_party(datadir: DataDir, identity: bytes) -> None:

@@ -20,6 +20,8 @@ __all__ = [
     "OtherWallets",
     "RestoredFromBackups",
     "RestoredFromStore",
+    "StandbyNotRestored",
+    "StandbyRestored",
     "StoreVerified",
 ]
 
@@ -77,7 +79,40 @@ class CompanionRestored(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that names the coordinator or client that was restored with the node."""
         restored = f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
-        return f"{restored}\n{RESUME_ADVICE}" if self.role == "client" else restored
+        stored = "If it had a state store, first run `assent store use WHERE --only client`."
+        return f"{restored}\n{stored}\n{RESUME_ADVICE}" if self.role == "client" else restored
+
+
+class StandbyRestored(Event, frozen=True):
+    """A client that has a state store is back as a standby. `trouble` says why it lacks the store's log, if it does."""
+
+    name: str
+    trouble: str
+
+    def describe(self) -> str:
+        """Return how the client becomes the writer."""
+        text = (
+            f"Client {self.name} has a state store, so it is a standby here. "
+            "Unless another computer has taken over, run `assent client take-over`."
+        )
+        if not self.trouble:
+            return text
+        return (
+            f"{text}\nIts store could not be read: {self.trouble}\n"
+            "`assent store use WHERE --only client` names another way to it, and `assent store leave` does without."
+        )
+
+
+class StandbyNotRestored(Event, frozen=True):
+    """The device had a client whose seed does not derive from the node's."""
+
+    name: str
+
+    def describe(self) -> str:
+        """Return how to get it back."""
+        return (
+            f"This seed phrase does not give client {self.name}; get it again with `assent client standby`."
+        )
 
 
 class CompanionRemoved(Event, frozen=True):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import closing
-from dataclasses import dataclass, field
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from assent._device.recover.common import (
 from assent._device.recover.companions import recover_companions
 from assent._device.recover.events import EpochRestored, NewWordsNeeded, RestoredFromStore, StoreVerified
 from assent._device.recover.settings import configs_in, restored_config, settings_restored
+from assent._device.recover.stored_client import has_log
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
@@ -54,7 +55,7 @@ from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.members import Resumed, SettingsKept, Suspended
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.public_part import PublicPart, own_entry
-from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.roster.roster import Roster, RosterError
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.node.recovering import newest_settings
 
@@ -167,7 +168,7 @@ def store_location(where: str, store_id: str, token_file: Path | None, ca_file: 
     if "://" not in where:
         if token_file is not None or ca_file is not None:
             raise UsageError(
-                "--store-token-file and --store-ca-file are only for a server, but --from-store is a directory",
+                "--store-token-file and --store-ca-file are only for a server, but this store is a directory",
                 code="conflicting-options",
             )
         return DirectoryLocation(Path(where).expanduser().absolute(), store_id)
@@ -244,7 +245,8 @@ def _restore(
     anchor_path = _checked_anchor(anchor, seed.keys(roster.network), position.end)
     progress(StoreVerified(position.end.height, part.name, roster.network))
     settings, _ = newest_settings([summary.settings], seed.keys(roster.network))
-    kept, passphrase = configs_in(settings), prompts.new_passphrase()
+    kept = _with_client_store(configs_in(settings), source.location, seed, roster)
+    passphrase = prompts.new_passphrase()
     config = Config("node", part.name, roster.network, anchor=anchor_path, state_store=source.location)
     config = restored_config(config, kept)
     companions = recover_companions(
@@ -268,6 +270,23 @@ def _restore(
         budgets="exhausted" if summary.has_solo_wallet else "unproven",
         beside=companions,
     )
+
+
+def _with_client_store(
+    kept: dict[str, Config], location: StoreLocation, seed: Seed, roster: Roster
+) -> dict[str, Config]:
+    """Give the client the node's store if its log is there, unless the node has noted one that still has it."""
+    keys, location = seed.keys(roster.network).beside("client"), replace(location, store_id="")
+    if (entry := roster.client(keys.identity().public)) is None or not has_log(location, keys):
+        return kept
+    config = kept.get("client", Config("client", entry.name, roster.network))
+    with suppress(ClusterError):
+        if config.state_store is not None and has_log(config.state_store, keys):
+            return kept
+    # A directory may be mounted elsewhere now. A server that does not answer may have the newer log.
+    if config.state_store is not None and not isinstance(config.state_store, DirectoryLocation):
+        return kept
+    return {**kept, "client": replace(config, state_store=location)}
 
 
 def _identify(summary: _Summary, seed: Seed) -> tuple[Board, PublicPart]:

@@ -10,6 +10,7 @@ from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.walletdb.backend_config import backend_text
 from cluster.process.config import Config, parse_config
 from cluster.process.kept_configs import with_kept
+from cluster.process.state_mirror import where_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.node.kept_settings import Settings
 from policy.profile.units import DURATION
@@ -92,6 +93,8 @@ def settings_restored(
 def _lines(config: Config) -> Iterator[str]:
     if config.keep_channel_history_ms:
         yield f"deletes channel history after {DURATION.show(config.keep_channel_history_ms)}"
+    if config.state_store is not None:
+        yield f"keeps its log in {where_of(config.state_store)}"
     if config.chain:
         yield f"gets the chain from {', '.join(map(backend_text, config.chain))}"
     if config.socks:

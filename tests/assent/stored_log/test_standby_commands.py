@@ -99,3 +99,17 @@ def test_of_two_takeovers_at_once_the_loser_stays_a_standby(at):
     at.take_over("office", fails="takeover-lost")
     at("office", "receive", fails="not-writer")
     at("branch", "receive")
+
+
+def test_a_client_with_its_own_seed_phrase_is_recovered_as_a_standby(at):
+    at("client", "store", "use", "store")
+    indexes = [at.index("client", key) for key in "ab"]
+    write_private(
+        at.root / "words", " ".join(unseal_seed(at.client("client"), b"correct horse").words()).encode()
+    )
+    words = ("recover", "--role", "client", "--words-file", "words", "--kdf-memory", "19", "--from-store")
+    at("new", *words, "other", fails="store-empty")
+    assert at("new", *words, "store")["wallets"] == [at.home.wallet.charter.name]
+    at("new", "receive", fails="not-writer")
+    assert not at.take_over("new")["held"]
+    assert at.index("new", "b") == indexes[1]

@@ -66,5 +66,7 @@ def test_a_token_that_the_node_refuses_is_deleted(tmp_path: Path, monkeypatch: p
         Node(home.datadir).unlock(b"t" * 32, 60_000, keys["node0"].identity().sign)
         lending.store_token(token, b"t" * 32)
         assert lent() is not None
+        taken_over = keys["node0"].beside("client").identity().public  # not the key that this node lends
+        assert (lending.lent_keys(client, taken_over), token.exists()) == (None, True)
         Node(home.datadir).lock()
         assert (lent(), token.exists()) == (None, False)

@@ -1,0 +1,103 @@
+"""Restores a client that has a state store as a standby, since another copy of it may be the writer by now."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing, suppress
+
+from assent._client.stored_log.faults import explained
+from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.role import LocalRole, write_role
+from assent._client.stored_log.taking import take_log
+from assent._device.datadir import make_datadir, unused_datadir
+from assent._device.recover.client import RecoveredClient, client_records
+from assent._device.recover.common import Prompts, RecoveryOptions, part_of_entry, recovered_fields, removed
+from assent._device.recover.events import StandbyRestored
+from assent.events import Progress
+from cluster.errors import ClusterError, ConfigError, StateError
+from cluster.io.state_store import NoSuchKey
+from cluster.io.state_store.batches import Batch
+from cluster.io.state_store.config import StoreLocation
+from cluster.io.state_store.reading import read_chain
+from cluster.io.state_store.sealing import HEAD_ROLE
+from cluster.io.storage.datadir import DataDir
+from cluster.process import state_mirror
+from cluster.process.config import Config, read_config
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.roster import RosterError
+
+__all__ = ["become_standby", "has_log", "recover_stored_client"]
+
+
+def has_log(location: StoreLocation, keys: Keys) -> bool:
+    """Return True if the owner of `keys` has written to this store. Raise ClusterError if it does not answer."""
+    with closing(state_mirror.open_store(location, keys)) as store, suppress(NoSuchKey):
+        store.get_object(state_mirror.sealer_of(location, keys).name(HEAD_ROLE))
+        return True
+    return False
+
+
+def become_standby(datadir: DataDir, keys: Keys, cluster_id: bytes, progress: Progress) -> None:
+    """Make a new directory a standby of the store in its config.yaml, with that store's log if it answers."""
+    write_role(datadir, LocalRole(cluster_id=cluster_id))
+    config, trouble = read_config(datadir), ""
+    # No log is opened before the owner has accepted mainnet, and a takeover fetches it anyway.
+    if config.network != "mainnet" or config.allow_mainnet:
+        try:
+            with closing(Remote.open(datadir, keys)) as remote:
+                take_log(remote, progress)
+        except ClusterError as error:
+            trouble = str(error)
+    progress(StandbyRestored(config.name, trouble))
+
+
+def recover_stored_client(
+    options: RecoveryOptions,
+    location: StoreLocation,
+    networks: Sequence[str],
+    prompts: Prompts,
+    progress: Progress,
+) -> RecoveredClient:
+    """Restore a client that has a seed phrase of its own, from that and its store."""
+    seed, where = prompts.seed(), state_mirror.where_of(location)
+    candidates = networks if options.network is None else (options.network,)
+    network = next((name for name in candidates if has_log(location, seed.keys(name))), None)
+    if network is None:
+        raise StateError(
+            f"state store {where} has no log for this seed phrase; check the location and the login",
+            code="store-empty",
+        )
+    keys = seed.keys(network)
+    board = _stored_board(location, keys)
+    roster, identity = board.roster, keys.identity().public
+    if roster.has_left(identity):
+        raise removed(roster, identity)
+    if (entry := roster.client(identity)) is None or options.name not in ("", entry.name):
+        raise ConfigError("this is not that client's seed phrase; check --role and --name", code="wrong-seed")
+    datadir = unused_datadir(options.root, network)
+    config = Config("client", entry.name, network, state_store=location)
+    part, records = part_of_entry(config, seed, entry), client_records(board.history, (), options)
+    make_datadir(datadir, config, seed, part, prompts.new_passphrase(), options.cost, records=records)
+    become_standby(datadir, keys, roster.cluster_id, progress)
+    seed.wipe()
+    names = tuple(charter.name for charter in board.current_charters())
+    return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
+
+
+def _stored_board(location: StoreLocation, keys: Keys) -> Board:
+    records: list[Record] = []
+
+    def take(batch: Batch) -> None:
+        records.extend(
+            record for record in batch.records if record.kind in {"roster", "roster-link", "wallet"}
+        )
+
+    with closing(state_mirror.open_store(location, keys)) as store, explained(store.where):
+        read_chain(store, state_mirror.sealer_of(location, keys), take, is_live=True)
+    with suppress(RosterError, ValueError):
+        if (board := Board.of(records, NO_ID)) is not None:
+            return board
+    raise StateError("the state store has no valid roster; recover with --backup", code="invalid-roster")

@@ -1,0 +1,129 @@
+"""What a client did without the store is listed when its log is set aside, and stays in force if it writes again."""
+
+import pytest
+from worlds.standbys import Computers
+
+from assent._client.stored_log.unsettled import unsettled_lines
+from assent._client.tokens.tokens import read_tokens
+from cluster.process.party import opened
+from cluster.protocol.records.own import BehindSign, ClientBehind, MissedSpend
+from cluster.protocol.records.payments import (
+    Origin,
+    PaymentKind,
+    PaymentOutput,
+    PaymentRecord,
+    QueuedRecord,
+    StopReason,
+    StopRecord,
+)
+from cluster.protocol.records.table import read
+
+BILL, BATCH = b"p" * 16, b"b" * 16
+STOP = StopRecord(5, BILL, b"", StopReason.WITHDRAW, "")
+
+
+@pytest.fixture
+def at(tmp_path, monkeypatch, capsys):
+    return Computers(tmp_path, monkeypatch, capsys).with_standby()
+
+
+def record(at, name, *bodies):
+    with opened(at.client(name), "client") as party:
+        party.append_records(*bodies, wallet_id=at.home.wallet.wallet_id)
+
+
+def queued(payment_id, members=(), kind=PaymentKind.PAY):
+    outputs = (PaymentOutput(b"\x00\x14" + bytes(20), 20_000),)
+    payment = PaymentRecord(
+        1, payment_id, "", kind, outputs, b"", "", Origin.TERMINAL, "", 0, False, b"", 2**42
+    )
+    return payment, QueuedRecord(1, payment_id, b"", 6, not members, members, None)
+
+
+def test_a_payment_made_alone_is_listed_and_not_paid_again_unheld(at):
+    at.pocket.earn(100_000, 100_000)
+    at.take_over("office")
+    at("client", "store", "leave", "--yes")
+    at.resume("client")
+    at.pay("client", "invoice-19")
+    assert at("client", "store", "use", "store")["role"] == "standby"
+    assert "invoice-19" in at.said
+    assert "invoice-19" in "".join(unsettled_lines(at.client("client")))
+    at("office", "receive")
+    assert "payment" in [act["kind"] for act in at.unsettled("client", "--clear")]
+    assert at.unsettled("client") == []
+    at.take_over("client")
+    at.pay("client", "invoice-19", fails="programs-held")
+    assert at.pocket.asked == 1
+
+
+def test_a_revocation_and_a_rescue_are_listed_and_the_token_stays_revoked(at):
+    at("client", "token", "create", "shop", "--scope", "read")
+    at("client", "receive")
+    at.take_over("office")
+    record(at, "client", queued(BILL, kind=PaymentKind.RESCUE)[0])
+    at("client", "token", "revoke", "shop", fails="log-replaced")
+    (at.client("client").path / "tokens.stamp").unlink()
+    assert not at.take_over("client")["held"]
+    assert [act["kind"] for act in at.unsettled("client")] == ["rescue", "revocation"]
+    at.take_over("office")
+    with opened(at.client("office"), "client") as party:
+        assert read_tokens(party)[0].revoked_ms
+
+
+@pytest.mark.parametrize("is_batched", [False, True])
+def test_a_stop_is_repeated_unless_another_writer_went_on_with_the_payment(at, is_batched):
+    record(at, "client", *queued(BILL))
+    at("client", "receive")
+    at.take_over("office")
+    record(at, "client", STOP)
+    at("client", "receive", fails="not-writer")
+    if is_batched:
+        record(at, "office", *queued(BATCH, (BILL,)))
+        at("office", "receive")
+    assert bool(at.take_over("client")["held"]) == is_batched
+    with opened(at.client("client"), "client") as party:
+        assert (STOP in map(read, party.records)) != is_batched
+
+
+@pytest.mark.parametrize(
+    "hold",
+    [
+        (ClientBehind(1, BehindSign.QUARANTINE),),
+        (ClientBehind(1, BehindSign.SPEND), MissedSpend(1, bytes(32), (), ())),
+    ],
+)
+def test_a_hold_is_not_undone(at, hold):
+    record(at, "office", *hold)
+    assert at.take_over("office")["held"]
+
+
+def test_a_standby_that_has_seen_the_writers_spend_is_not_held_for_it(at):
+    at.pocket.earn(100_000)
+    txid = at.pay("client", "invoice-19")["txid"]
+    with opened(at.client("client"), "client") as party:
+        [attempt] = [read(stored) for stored in party.records if stored.kind == "payment-attempt"]
+    record(at, "office", ClientBehind(1, BehindSign.SPEND), MissedSpend(1, attempt.txid, (), ()))
+    assert not at.take_over("office")["held"]
+    assert (at.pay("office", "invoice-19")["txid"], at.pocket.asked) == (txid, 1)
+
+
+def test_a_deposed_writers_cancellation_goes_on_when_it_takes_over_again(at):
+    at.pocket.earn(100_000)
+    txid = at.pay("client", "invoice-19")["txid"]
+    at.take_over("office")
+    cancellation = at("client", "cancel", txid, "--fee", "9sat/vB", "--wait", "1s")["txid"]
+    at.take_over("client")
+    assert {act["kind"] for act in at.unsettled("client")} == {"stop"}
+    assert cancellation in str(at("client", "payments"))
+
+
+def test_a_standby_is_held_by_a_mined_payment_of_a_writer_that_could_not_tell_the_store(at):
+    at.pocket.earn(100_000)
+    at.faults.is_down = True
+    at("client", "store", "leave", "--yes")
+    at.resume("client")
+    at.pay("client", "invoice-19")
+    at.pocket.node.confirm(*at.pocket.node.pool.values())
+    at.faults.is_down = False
+    assert at.take_over("office")["held"]
