@@ -16,7 +16,14 @@ from cluster.protocol.records.table import read
 from cluster.protocol.roster.serving_client import default_client, paired_client
 from policy.profile.wording import shown
 
-__all__ = ["DeviceAccess", "allow_devices", "coordinator_beside", "device_access", "record_gateway_access"]
+__all__ = [
+    "DeviceAccess",
+    "allow_devices",
+    "coordinator_beside",
+    "device_access",
+    "record_default_access",
+    "record_gateway_access",
+]
 
 
 class DeviceAccess(NamedTuple):
@@ -45,6 +52,12 @@ def record_gateway_access(party: Party) -> None:
     recorded, is_chosen = _recorded(party)
     if (access := _with_gateway(party, recorded, is_chosen)) != recorded:
         party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen))
+
+
+def record_default_access(party: Party) -> None:
+    """Store what devices may do, before the client changes the key from which the default follows."""
+    access, is_chosen = _recorded(party)
+    party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen))
 
 
 def allow_devices(party: Party, payers: Sequence[str], *, may_act: bool) -> DeviceAccess:

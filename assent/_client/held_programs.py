@@ -24,6 +24,7 @@ class HoldReason(StrEnum):
     UNRECORDED_SPEND = "unrecorded-spend"
     UNRECORDED_REQUEST = "unrecorded-request"
     NODE_QUARANTINED = "node-quarantined"
+    STOLEN = "key-stolen"
     STORE_LEFT = "store-left"
     SET_ASIDE = "records-set-aside"
 
@@ -33,6 +34,7 @@ _CAUSES = {
     HoldReason.UNRECORDED_SPEND: "seems to be an old copy, since a block has a spend of its own that it lacks",
     HoldReason.UNRECORDED_REQUEST: "seems to be an old copy, since its key has signed a request that it lacks",
     HoldReason.NODE_QUARANTINED: "may be an old copy, since the node beside it went into quarantine",
+    HoldReason.STOLEN: "has taken a new key after a theft",
     HoldReason.STORE_LEFT: "has gone on without its state store",
     HoldReason.SET_ASIDE: "has taken a log from its state store that lacks some of what was done",
 }

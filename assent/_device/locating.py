@@ -12,6 +12,7 @@ from cluster.io.storage.files import fsync_directory
 
 __all__ = [
     "NETWORKS",
+    "NEXT_KEY",
     "RETIRED",
     "SUCCESSOR",
     "find_datadir",
@@ -24,6 +25,9 @@ NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
 
 SUCCESSOR, RETIRED = "successor", "retired"
 """The subdirectories of a node's new seed phrase before it counts, and of its old one afterwards."""
+
+NEXT_KEY = "next-key"
+"""The subdirectory of a client's new seed before it counts."""
 
 
 def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._device.locating import RETIRED, SUCCESSOR
+from assent._device.locating import NEXT_KEY, RETIRED, SUCCESSOR
 from cluster.errors import UsageError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -25,10 +25,9 @@ def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost
         raise UsageError(
             "the new passphrase is the same as the old one; nothing was changed", code="same-passphrase"
         )
+    places = [*map(datadir.beside, (*COMPANION_ROLES, SUCCESSOR, RETIRED, NEXT_KEY))]
     companions = [
-        party
-        for party in map(datadir.beside, (*COMPANION_ROLES, SUCCESSOR, RETIRED))
-        if party.seed_file.exists()
+        party for party in (*places, datadir.beside("client").beside(NEXT_KEY)) if party.seed_file.exists()
     ]
     # Encrypt all before writing any. The node's comes last, so `old` opens it until the change is complete.
     sealed = [(party, seal_seed(_unseal_with_either(party, old, new), new, cost)) for party in companions]

@@ -26,7 +26,13 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.records.moves import MoveRecord
-from cluster.protocol.records.own import BehindSign, ClientBehind, ProgramsHeld, ProgramsResumed
+from cluster.protocol.records.own import (
+    BehindSign,
+    ClientBehind,
+    ClientSucceeded,
+    ProgramsHeld,
+    ProgramsResumed,
+)
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import meant
@@ -110,6 +116,8 @@ class ClientWallets:
     behind_in: frozenset[bytes] = frozenset()
     resumed: dict[bytes, int] = field(default_factory=dict)
     """By wallet id, when the owner has since let programs use the wallet all the same."""
+    predecessors: frozenset[bytes] = frozenset()
+    """The identity keys whose log this client has continued."""
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
@@ -233,6 +241,8 @@ class ClientWallets:
                 self.behind = sign
                 self.behind_in = frozenset(self.by_id)
                 self.resumed.clear()
+            case ClientSucceeded(predecessor=predecessor):
+                self.predecessors |= {predecessor}
             case ProgramsResumed():
                 self.resumed[wallet_id] = entry.at_ms
 

@@ -249,7 +249,7 @@ def test_the_secrets_follow_a_client_to_its_new_keys(looper):
     assert (looper.step().status, looper.errors) == ("paying", ["sealed-record-invalid"])
     for _ in range(2):
         with opened(looper.datadir) as party:
-            reseal_loop_outs(party, b"correct horse", new)
+            reseal_loop_outs(party, old, new)
     assert looper.step().status == "claiming" and looper.node.pool
 
 

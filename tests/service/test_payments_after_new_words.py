@@ -13,6 +13,8 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.batches import form_batches
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens.tokens import reissue_tokens, revoke_token
+from assent._device.renewal.client_records import pass_on_history
+from assent.cli.commands import run
 from cluster.process.party import opened
 from cluster.protocol.records.payments import RenewedRecord
 
@@ -127,3 +129,35 @@ def test_an_attempt_without_an_instruction_gets_none(pocket):
         wallet.ledger.append([held, RenewedRecord(0, payment_id, record.txid, record.instruction)])
         assert wallet.ledger.index.load(payment_id).attempts[0].record == held
     assert change_over(pocket) == 0
+
+
+def test_after_a_theft_only_the_owner_lets_a_payment_go_on(pocket):
+    with signing_as(pocket):
+        pocket(*PAY, fails=5)
+        pocket.submit(submission(1))
+    with opened(pocket.datadir) as party:
+        party.part = structs.replace(party.part, identity=pocket.world.seats["node0"].identity.public)
+        pass_on_history(party, pocket.world.keys["node0"], pocket.world.keys["client"])
+    assert pocket.codes(submission(2)) == ["programs-held"]
+    unpaid = [word for name in ("rent", 1) for word in ("--unpaid", pocket.info(name).id)]
+    assert (
+        run(
+            [
+                "service",
+                "resume",
+                "--next-index",
+                "0",
+                "--forget-keys",
+                *unpaid,
+                "--datadir",
+                str(pocket.datadir.root),
+            ]
+        )
+        == 0
+    )
+    assert pocket(*PAY, fails=5)["error"]["code"] == "awaiting-approval"
+    approve_until(pocket, lambda: pocket.info("rent").status == "broadcast")
+    assert 1 not in pocket.payees()
+    print("QUEUED", pocket.info(1))
+    pocket("cancel", pocket.info(1).id, *NOW)
+    assert pocket.statuses(1) == ["withdrawn"]

@@ -2,22 +2,37 @@
 
 from __future__ import annotations
 
+import os
 import time
+from collections.abc import Callable
+from hashlib import sha256
+from itertools import count
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 from worlds.members import DAY_MS
 from worlds.seeded import SeededNodeWorld, seed_of
 from worlds.world import Seat
 
 from assent._device.datadir import kdf_cost, make_datadir, make_part
+from assent._device.renewal import renewal
+from cluster.features.pairing.protocol.admission.messages import Seat as OfferedSeat
+from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.config import Config
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits, Member, NodeEdits
 
 PASSPHRASE = b"horse"
 ENDPOINT = "tcp://127.0.0.1:5555"
+SEATS = (
+    OfferedSeat("node", "node0", ("node0",)),
+    OfferedSeat("client", "node0-client"),
+    OfferedSeat("coordinator", "node0-coordinator", endpoint=ENDPOINT),
+)
+CRASHED = 9
 
 
 class RenewingWorld(SeededNodeWorld):
@@ -61,3 +76,40 @@ class RenewingWorld(SeededNodeWorld):
             part = make_part(config, seed, listen, roles)
             make_datadir(place, config, seed, part, PASSPHRASE, kdf_cost(19), records=self.seats[seat].disk)
         return datadir
+
+
+@pytest.fixture(autouse=True)
+def quick_passphrase_hash(monkeypatch):
+    monkeypatch.setattr(
+        "cluster.protocol.keys.sealed._derive_key", lambda text, salt, cost: sha256(text + salt).digest()
+    )
+
+
+def device_of(world: RenewingWorld, root: Path) -> DataDir:
+    datadir = world.write_device(root / "device", state_store=DirectoryLocation(root / "store", "chosen"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(renewal, "Seed", lambda entropy: seed_of("new0"))
+        keys = renewal.make_successor(datadir, SEATS, PASSPHRASE, lambda name, words: None, 19)
+    assert all(world.board("coord").history.current.has(key.identity) for key in keys)
+    return datadir
+
+
+def killed_at(step: int, act: Callable[[], object]) -> bool:
+    """Run `act` in a process that is killed before its change of the disk with this number. Return True if it was."""
+    if pid := os.fork():
+        status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        assert status in {0, CRASHED}
+        return status == CRASHED
+    steps = count()
+
+    def dying(real):
+        return lambda *args, **named: os._exit(CRASHED) if next(steps) == step else real(*args, **named)
+
+    try:
+        for name in ("rename", "replace", "mkdir", "rmdir", "unlink"):
+            setattr(os, name, dying(getattr(os, name)))
+        Store.append = dying(Store.append)
+        act()
+        os._exit(0)
+    finally:
+        os._exit(1)

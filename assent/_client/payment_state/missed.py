@@ -95,7 +95,7 @@ class MissedSpends:
 
     def _is_own_index(self, index: int, mined_ms: int) -> bool:
         """Return True if no other client can have chosen this change index; see `Lane.of`."""
-        keys = {self._party.part.identity}
+        keys = {self._party.part.identity, *self._wallets.predecessors}
         rosters: list[Roster] = [self._party.need_roster()]
         if (board := self._board) is not None:
             keys.update(earlier_keys(board.history, self._party.part.identity))

@@ -215,7 +215,9 @@ def _renewed(ledger: Ledger, plan: Plan, authority: Authority) -> list[Body]:
     """Return a new instruction for a repeated command whose attempt an earlier key of this client has signed."""
     if plan.followed is None or ledger.party is None or ledger.party.board is None:
         return []
-    keys = earlier_keys(ledger.party.board.history, authority.identity.public)
+    keys = ledger.client_wallets().predecessors.union(
+        earlier_keys(ledger.party.board.history, authority.identity.public)
+    )
     return [record for key in keys if (record := authority.renew(plan.payment, plan.followed, key))]
 
 

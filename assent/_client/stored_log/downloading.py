@@ -8,6 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from assent._client.stored_log.arrivals import note_arrival
 from assent._client.stored_log.events import ActsUnsettled, LogSetAside, RecordsCopied
 from assent._client.stored_log.own_acts import list_acts
 from assent._client.stored_log.remote import Remote, has_head
@@ -17,6 +18,7 @@ from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.reading import batches_between
 from cluster.io.storage.copying import remove_with_logs
+from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, move
 from cluster.io.storage.store import Store
 from cluster.io.storage.witness import Witness
@@ -25,7 +27,7 @@ from cluster.protocol.records.log import Head, Record
 from cluster.protocol.records.table import read
 from cluster.protocol.records.writers import WriterRecord
 
-__all__ = ["Download"]
+__all__ = ["Download", "replace_log", "set_log_aside"]
 
 _BATCHES_PER_COMMIT, _BATCHES_PER_REPORT = 32, 256
 
@@ -73,13 +75,11 @@ class Download:
         self._write()
         datadir, aside = self._remote.datadir, None
         with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+            note_arrival(datadir, self._log.head, self._remote.marks.read().head)
             if datadir.database.exists() and list_acts(datadir, self._log, self._remote.marks.read()):
-                aside = _set_aside(datadir.database)
+                aside = set_log_aside(datadir.database)
             self._log.close()
-            _clear_witness(datadir.database)
-            Path(f"{datadir.database}-wal").unlink(missing_ok=True)
-            move(self._path, datadir.database, replace=True)
-            Store.open(datadir.database).close()
+            replace_log(datadir, self._path)
         self._remote.mark(self.position)
         if aside is not None:
             self._progress(LogSetAside(str(aside)))
@@ -103,7 +103,15 @@ class Download:
         self._unwritten = []
 
 
-def _set_aside(database: Path) -> Path:
+def replace_log(datadir: DataDir, new: Path) -> None:
+    """Move a closed log into the place of the client's. Hold the client's lock."""
+    _clear_witness(datadir.database)
+    Path(f"{datadir.database}-wal").unlink(missing_ok=True)
+    move(new, datadir.database, replace=True)
+    Store.open(datadir.database).close()
+
+
+def set_log_aside(database: Path) -> Path:
     """Link the log into a new folder, so that a crash never leaves the directory without one. It may be damaged."""
     prefix = time.strftime("set-aside-%Y%m%d-%H%M%S-", time.gmtime())
     folder = Path(tempfile.mkdtemp(prefix=prefix, dir=database.parent))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent.events import Event, Level
 
-__all__ = ["ActsUnsettled", "LogSetAside", "WebhooksUnsettled", "RecordsCopied"]
+__all__ = ["ActsUnsettled", "LogCut", "LogSetAside", "WebhooksUnsettled", "RecordsCopied"]
 
 
 class RecordsCopied(Event, frozen=True):
@@ -48,3 +48,14 @@ class WebhooksUnsettled(Event, frozen=True):
     def describe(self) -> str:
         """Return what is wrong with the file."""
         return f"no webhook is delivered until this is corrected: {self.trouble}"
+
+
+class LogCut(Event, frozen=True):
+    """After a theft, the log has gone back to its first `records` records. The longer one is now at `path`."""
+
+    records: int
+    path: str
+
+    def describe(self) -> str:
+        """Return what was kept, and where the rest is."""
+        return f"kept the first {self.records:,} records; the later ones may be forged, and are only in {self.path}"

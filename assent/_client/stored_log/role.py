@@ -17,7 +17,16 @@ from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.records.writers import WriterRecord
 from curve import tagged_hash
 
-__all__ = ["LocalRole", "Role", "new_writer", "place_of", "read_role", "standby_text", "write_role"]
+__all__ = [
+    "LocalRole",
+    "Role",
+    "move_file",
+    "new_writer",
+    "place_of",
+    "read_role",
+    "standby_text",
+    "write_role",
+]
 
 
 class Role(StrEnum):
@@ -57,6 +66,11 @@ def read_role(datadir: DataDir) -> LocalRole:
 def write_role(datadir: DataDir, role: LocalRole) -> None:
     """Store the directory's role durably. The caller holds the lock of uploads."""
     write_private(role_file(datadir), json.encode(role))
+
+
+def move_file(datadir: DataDir) -> Path:
+    """Return the file that exists until a client with a new key has its log in the store."""
+    return datadir.path / "state-store.successor"
 
 
 def place_of(datadir: DataDir) -> bytes:

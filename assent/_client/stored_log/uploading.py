@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from assent._client.keeping import NotKept
 from assent._client.stamps import log_stamp
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
-from assent._client.stored_log.role import Role, read_role, standby_text, write_role
+from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
@@ -56,10 +56,18 @@ class Uploads:
             self.check_writer()
             for _ in range(_TRIES):
                 try:
+                    self._finish_move(remote)
                     return self._upload(remote)
                 except VersionConflict:
                     continue  # a rival has written, or a write of ours has arrived late; the next read tells which
         raise StoreUnavailable(f"{remote.store.where}: it rejects every write; run `assent store check`")
+
+    def _finish_move(self, remote: Remote) -> None:
+        if self._written_at is None and move_file(self._datadir).exists():
+            from assent._client.stored_log.succeeding import finish_move
+
+            finish_move(remote)
+            self.check_writer()
 
     def _upload(self, remote: Remote) -> int:
         position = self._start(remote)

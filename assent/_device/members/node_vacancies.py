@@ -132,7 +132,7 @@ def renewed_node(datadir: DataDir, board: Board, names: Sequence[str]) -> NodeEn
     node = board.history.current.nodes.present.get(board.me)
     if node is None or node.name not in names:
         raise UsageError(
-            "--new-words gives a new seed phrase to the node on which it is run; run it there, with that node's name",
+            "--new-words gives a new seed phrase to the node or client on which it is run; run it there, with its name",
             code="node-not-replaceable",
         )
     check_renewable(datadir)

@@ -15,7 +15,7 @@ from assent._device.locating import RETIRED
 from assent._device.pending import enter_if_admitted, is_equipped
 from assent._device.processes.processes import STOP_S, ServiceEnded, is_ready, parties_of
 from assent._device.processes.program import started
-from assent._device.renewal.retiring import advance, is_renewing, watching
+from assent._device.renewal.retiring import advance, is_client_due, is_renewing, watching
 from assent.events import Progress
 from cluster.errors import AuthenticationError, ClusterError, StateError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
@@ -112,6 +112,8 @@ def _run(
         return DeviceExit(interrupted=signal_number == signal.SIGINT, exit_code=0)
     # `assent stop` signals the children directly, and then they all exit with 0.
     failure = next((code if code > 0 else 1 for code in exit_codes if code), 0)
+    if failure == AuthenticationError.exit_code and is_client_due(datadir):
+        return None  # a wallet service exits when it learns of its key's removal
     return DeviceExit(interrupted=False, exit_code=failure)
 
 

@@ -7,12 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from assent._client.channels.loop_out.secrets import reseal_loop_outs
-from assent._client.deliveries.recorded import reseal_webhooks
 from assent._client.members.boards import known_board
-from assent._client.payments.renewing import reissue_instructions
-from assent._client.tokens.tokens import reissue_tokens
 from assent._device.datadir import make_part
+from assent._device.renewal.client_plan import plan_seed, read_plan
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private, write_public
 from cluster.process.config import COMPANION_ROLES
@@ -21,42 +18,43 @@ from cluster.process.party import Party, opened, own_identity_beside, public_fil
 from cluster.protocol.keys.sealed import cost_of
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.board import Board
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.members.statements import Member
-from cluster.protocol.messages.closing import WITHDRAWN
-from cluster.protocol.messages.codec import header_of
-from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
-from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.table import note, read
+from cluster.protocol.records.log import Body
 from cluster.protocol.roster.public_part import write_public_part
 
-__all__ = ["due_companions", "renew_companions", "share_board"]
+__all__ = ["due_companions", "renew_companions", "share_board", "write_keys"]
 
 
 def due_companions(datadir: DataDir, board: Board) -> Iterator[tuple[DataDir, Member]]:
-    """Yield each directory beside a node that still has keys which were replaced together with the node's."""
+    """Yield each directory beside a node whose keys were replaced with the node's, and that lacks its new seed."""
     joined = (e.edits for e in board.history.current.line() if e.edits.renewed)
     edits = next((e for e in joined if any(new.entry.identity == board.me for new in e.nodes)), None)
-    for member in () if edits is None else edits.added:
+    for member in () if edits is None else beside(board, board.me):
         place = datadir.beside(member.kind)
         if member.kind in COMPANION_ROLES and member.replaces == own_identity_beside(place.database):
-            yield place, member
+            plan = read_plan(place)
+            if plan is None or plan.identity != member.identity:
+                yield place, member
 
 
 def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
-    """Change the keys of a stopped device's client and coordinator, if that is due."""
+    """Change the keys of a stopped device's coordinator, and give its client the seed for `change_client_key`."""
     board = known_board(datadir)
     for place, member in due_companions(datadir, board):
         node_seed = unseal_seed(datadir, passphrase)
         seed = node_seed.beside(member.kind)
         node_seed.wipe()
-        sealed = seal_seed(seed, passphrase, cost_of(read_private(datadir.seed_file), purpose="seed"))
-        with opened(place) as party:
-            share_board(board, party)
-            if member.kind == "client":
-                reseal_loop_outs(party, passphrase, seed.keys(party.config.network))
-                _reseal_webhooks(party, passphrase, seed)
-            _change_keys(party, member, seed, sealed)
+        is_here = seed.keys(datadir.network).identity().public == member.identity
+        if is_here and member.kind == "client":
+            plan_seed(place, seed, passphrase)
+        else:
+            sealed = seal_seed(seed, passphrase, cost_of(read_private(datadir.seed_file), purpose="seed"))
+            with opened(place) as party:
+                share_board(board, party)
+                if is_here:  # otherwise its successor runs on another device
+                    write_keys(party, member, seed, sealed)
         seed.wipe()
 
 
@@ -71,36 +69,11 @@ def share_board(source: Board, party: Party) -> None:
     accept(board, Offer(offer.links) if party.config.role == "client" else offer, now().wall_ms, store)
 
 
-def _reseal_webhooks(party: Party, passphrase: bytes, seed: Seed) -> None:
-    if any(record.kind == "webhooks" for record in party.standing):
-        old = unseal_seed(party.datadir, passphrase)
-        reseal_webhooks(party, old.keys(party.config.network), seed.keys(party.config.network))
-        old.wipe()
-
-
-def _change_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> None:
-    keys, part = (
-        seed.keys(party.config.network),
-        make_part(party.config, seed, member.endpoint, (), member.person),
-    )
-    if part.identity != member.identity:
-        return  # its successor runs on another device
-    if member.kind == "client":
-        party.append(_closing_records(party))
-        reissue_tokens(party, keys)
-        reissue_instructions(party, keys)
+def write_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> None:
+    """Replace a stopped party's seed file by `sealed`, and its public keys by those of `seed`."""
+    part = make_part(party.config, seed, member.endpoint, (), member.person)
     write_private(party.datadir.seed_file, sealed)
     # Last, because this file shows whether the change is still due.
-    write_public(public_file(party.datadir), write_public_part(part, keys.identity()))
-
-
-def _closing_records(client: Party) -> list[Record]:
-    """Return the records that close the old key's open requests, which a repeated command would otherwise resume."""
-    at_ms, wallet_ids = now().wall_ms, {}
-    for record in client.records:
-        entry = read(record) if record.kind in {"request", "final", "closed"} else None
-        if isinstance(entry, RequestRecord):
-            wallet_ids[header_of(entry.request.letter).request_id] = record.wallet_id
-        elif isinstance(entry, FinalRecord | ClosedRecord):
-            wallet_ids.pop(entry.request_id, None)
-    return [note(ClosedRecord(at_ms, key, WITHDRAWN), wallet_id) for key, wallet_id in wallet_ids.items()]
+    write_public(
+        public_file(party.datadir), write_public_part(part, seed.keys(party.config.network).identity())
+    )

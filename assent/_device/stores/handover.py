@@ -31,6 +31,7 @@ class Handover(Struct, frozen=True, forbid_unknown_fields=True):
     cluster_id: bytes
     height: int
     hash: bytes
+    former_store_ids: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return "Handover(...)"

@@ -2,18 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from contextlib import suppress
 from typing import Protocol, runtime_checkable
 
 from assent._client.members.known import node_beside
-from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.remote import Remote, local_log
 from assent._device.stores.events import Caution
 from assent.events import Progress
-from cluster.errors import ConfigError
+from cluster.errors import ConfigError, StateError
 from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, VssLocation
+from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
 from cluster.process.config import read_config
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.writers import FormerStore
 
-__all__ = ["check_client_login", "check_separate", "has_login", "warn_of_shared_directory"]
+__all__ = [
+    "check_client_login",
+    "check_separate",
+    "former_store_ids",
+    "has_login",
+    "warn_of_shared_directory",
+]
 
 
 @runtime_checkable
@@ -36,16 +48,30 @@ def check_separate(node: StoreLocation | None, client: StoreLocation | None) -> 
         raise _shared("the node and the client would share one login")
 
 
-def check_client_login(remote: Remote) -> None:
-    """Raise ConfigError if the client's login is known to reach anything but its own log."""
+def check_client_login(remote: Remote, former_ids: Collection[str] = ()) -> None:
+    """Raise ConfigError if the client's login is known to reach anything but its log and those of its earlier keys."""
     if (node := node_beside(remote.datadir)) is not None:
         check_separate(read_config(node).state_store, remote.location)
     store, where = remote.store, remote.store.where
     if isinstance(store, _WithRoles):
         if store.reaches_other_roles():
             raise _shared(f"the login of {where} administers the server or reaches other roles")
-        if set(store.store_ids()) - {remote.writer.sealer.store_id}:
+        if set(store.store_ids()) - {
+            remote.writer.sealer.store_id,
+            *former_ids,
+            *former_store_ids(remote.datadir),
+        }:
             raise _shared(f"the login of {where} holds the records of another member or cluster")
+
+
+def former_store_ids(datadir: DataDir) -> tuple[str, ...]:
+    """Return the ids under which a client's earlier keys have kept its log, as far as the local log can be read."""
+    if datadir.database.exists():
+        with suppress(StateError, ValueError), local_log(datadir) as log:
+            return tuple(
+                decode(it.body, FormerStore).store_id for it in log.backwards("former-store", NO_WALLET)
+            )
+    return ()
 
 
 def warn_of_shared_directory(remote: Remote, progress: Progress) -> None:

@@ -21,7 +21,7 @@ from assent._device.datadir import clear_half_made, make_datadir
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution
 from assent._device.stores.handover import Handover, write_handover
-from assent._device.stores.logins import check_client_login, warn_of_shared_directory
+from assent._device.stores.logins import check_client_login, former_store_ids, warn_of_shared_directory
 from assent._device.stores.takeover import NO_NODE, catch_up_wallets
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
@@ -77,6 +77,7 @@ def hand_over(client: ClientStore, file: Path, progress: Progress) -> str:
         cluster_id=roster.cluster_id,
         height=head.height,
         hash=head.hash,
+        former_store_ids=former_store_ids(datadir),
     )
     return write_handover(file, handover)
 
@@ -103,7 +104,7 @@ def prepare_standby(
     config = replace(config, state_store=location or config.state_store)
     remote = Remote.open(datadir, seed.keys(config.network), config.state_store, handover.cluster_id)
     with closing(remote), explained(remote.store.where):
-        check_client_login(remote)
+        check_client_login(remote, handover.former_store_ids)
         warn_of_shared_directory(remote, progress)
         if not remote.look(Head(handover.height, handover.hash))[1]:
             raise StoreFault(Code.STALE, "it lacks records that the writer's store has")
@@ -131,7 +132,8 @@ def _is_made(datadir: DataDir, config: Config, identity: bytes) -> bool:
     if is_standby and is_half_made and read_config(datadir).name == config.name:
         return False
     raise StateError(
-        f"{datadir.path} is in use, and is no standby of {config.name}; choose another computer or --datadir",
+        f"{datadir.path} is in use, and is no standby of {config.name}; choose another computer or --datadir, "
+        "or move it away if it has that client's former key",
         code="datadir-exists",
     )
 

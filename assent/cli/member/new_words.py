@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 
+from assent._client.keeping import may_drive, uses_store
 from assent._client.members.boards import known_board
 from assent._client.records import wallets_of_client
 from assent._client.service_config import has_public_routes
@@ -12,6 +13,7 @@ from assent._client.state import open_wallet
 from assent._device.locating import SUCCESSOR
 from assent._device.processes.processes import in_background, stop_device
 from assent._device.renewal import renewal
+from assent._device.renewal.client_plan import planning_client, read_plan
 from assent._device.system_services.installing import is_installed
 from assent.cli.call import Call
 from assent.cli.channel_wallets import channel_wallets, fetch_public_receipts
@@ -29,7 +31,16 @@ from cluster.protocol.members.describing import fingerprint
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import digest
 
-__all__ = ["absence_warning", "finish_proposing", "renewal_note", "resume_exchange", "with_successor"]
+__all__ = [
+    "absence_warning",
+    "book_receipts",
+    "fingerprint_table",
+    "finish_proposing",
+    "renewal_note",
+    "restart_device",
+    "resume_exchange",
+    "with_successor",
+]
 
 _NEW_KEYS = {
     "client": (
@@ -41,6 +52,15 @@ _NEW_KEYS = {
         "that was off must run `assent member connect`; `assent member list` here will show both."
     ),
 }
+
+_BECOMES_WRITER = (
+    "This computer will then be the client's writer, and each standby must be prepared anew. To keep another "
+    "writer, or after the theft of a standby, first run `assent member replace CLIENT --new-words` on the writer."
+)
+_KEEPS_KEY = (
+    "The client on this device has a seed that does not come from this node's, and keeps it. If that may be known "
+    "too, also run `assent member replace CLIENT --new-words` on its writer."
+)
 
 
 def absence_warning(me: str, absent: Sequence[str]) -> str:
@@ -57,9 +77,14 @@ def with_successor(
 ) -> NodeVacancy:
     """Have the owner confirm and write down the new seed phrase, and return the vacancy with its keys."""
     assert vacancy.own is not None  # checked by the caller
-    for seat in vacancy.own.seats[1:]:
-        if datadir.beside(seat.kind).seed_file.exists():
-            call.output.talk(_NEW_KEYS[seat.kind])
+    seats = vacancy.own.seats[1:]
+    kinds = [it.kind for it in seats if it.replaces == own_identity_beside(datadir.beside(it.kind).database)]
+    for kind in kinds:
+        call.output.talk(_NEW_KEYS[kind])
+    if "client" in kinds and uses_store(datadir.beside("client")):
+        call.output.talk(_BECOMES_WRITER, Level.WARNING)
+    elif "client" not in kinds and datadir.beside("client").seed_file.exists():
+        call.output.talk(_KEEPS_KEY, Level.WARNING)
     if (store := read_config(datadir).state_store) is not None and store.store_id:
         call.output.talk(
             f"The new node uses the same state store under its default id, since {store.store_id} has the old node's "
@@ -68,7 +93,8 @@ def with_successor(
     question = "Make a new seed phrase, propose this change, and restart this device?"
     confirm(call, question, "not proposed", skip=False)
     call.keep_passphrase(datadir).wipe()
-    _book_receipts(call, datadir.beside("client"))
+    if "client" in kinds:
+        book_receipts(call, datadir.beside("client"))
     if datadir.beside(SUCCESSOR).seed_file.exists():
         call.output.talk("the seed phrase that you wrote down at the last attempt is used again")
     record, passphrase = TerminalOwner(call).record_seed_phrase, call.passphrase.kept[0]
@@ -76,9 +102,9 @@ def with_successor(
     return dataclasses.replace(vacancy, own_keys=keys)
 
 
-def _book_receipts(call: Call, client: DataDir) -> None:
+def book_receipts(call: Call, client: DataDir) -> None:
     """Book the receipts of public routes, which the client's new keys could neither fetch nor verify."""
-    if client.seed_file.exists() and has_public_routes(client):
+    if client.seed_file.exists() and may_drive(client) and has_public_routes(client):
         with opened(client, "client") as party:
             for known in channel_wallets(party, wallets_of_client(party)).values():
                 with open_wallet(call.output.report, client, known, party) as wallet:
@@ -87,13 +113,13 @@ def _book_receipts(call: Call, client: DataDir) -> None:
 
 def finish_proposing(call: Call, datadir: DataDir, board: Board, proposal_id: bytes) -> None:
     """Show the words for the approvers, and restart the device so that it can change over by itself."""
-    call.output.talk(f"\n{_words(board, proposal_id)}\n")
+    call.output.talk(f"\n{fingerprint_table(board, proposal_id)}\n")
     call.output.talk(
         "KEEP BOTH seed phrases for now. `assent run` changes over by itself once the change counts, and "
         "`assent member list` shows these words again, and says when the old phrase may be destroyed.",
         Level.WARNING,
     )
-    _restart(call, datadir)
+    restart_device(call, datadir)
 
 
 def resume_exchange(call: Call, datadir: DataDir) -> bool:
@@ -101,12 +127,13 @@ def resume_exchange(call: Call, datadir: DataDir) -> bool:
     if not renewal.is_due(datadir):
         return False
     call.keep_passphrase(datadir).wipe()
-    _restart(call, datadir)
+    restart_device(call, datadir)
     call.output.give({"resumed": True}, renewal_note(datadir))
     return True
 
 
-def _restart(call: Call, datadir: DataDir) -> None:
+def restart_device(call: Call, datadir: DataDir) -> None:
+    """Run the device anew with the kept passphrase, or say how to restart its system service."""
     if is_installed(datadir):
         advice = "For that, run `assent service install --force` again now, and restart the service."
         call.output.talk(advice, Level.WARNING)
@@ -122,7 +149,18 @@ def _restart(call: Call, datadir: DataDir) -> None:
 
 
 def renewal_note(datadir: DataDir) -> str:
-    """Return how far this device's change to a new seed phrase has got, or "" if there is none."""
+    """Return how far the change to a new seed phrase has got, or "" if there is none."""
+    return "\n".join(filter(None, (_node_note(datadir), _client_note(datadir))))
+
+
+def _client_note(datadir: DataDir) -> str:
+    if (client := planning_client(datadir)) is None or (plan := read_plan(client)) is None:
+        return ""
+    state = f"has not taken its new key: {plan.obstacle}" if plan.obstacle else "waits for its new key"
+    return f"the client {state}; `assent member replace {read_config(client).name} --new-words` continues"
+
+
+def _node_note(datadir: DataDir) -> str:
     if renewal.is_due(datadir):
         return "the new seed phrase counts; if this stays, restart this device with `assent stop` and `assent run`"
     if state := renewal.retirement(datadir):
@@ -133,11 +171,11 @@ def renewal_note(datadir: DataDir) -> str:
     board, key = known_board(datadir), own_identity_beside(place.database)
     for change in board.open.values():
         if any(new.entry.identity == key for new in change.body.edits.nodes):
-            return (
-                f"KEEP BOTH seed phrases; approvers are asked for these words:\n\n{_words(board, change.id)}"
-            )
+            words = fingerprint_table(board, change.id)
+            return f"KEEP BOTH seed phrases; approvers are asked for these words:\n\n{words}"
     return "no open change names this device's new seed phrase; `assent member replace NAME --new-words` proposes it"
 
 
-def _words(board: Board, proposal_id: bytes) -> str:
+def fingerprint_table(board: Board, proposal_id: bytes) -> str:
+    """Return the words for which the approvers of a change are asked."""
     return words_table(fingerprint(proposal_id, digest(encode(board.history.first))))

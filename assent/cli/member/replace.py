@@ -27,7 +27,21 @@ __all__ = ["replace"]
 @click.option(
     "--retire", is_flag=True, help="The old node still works, and stays on until the change is done."
 )
-@click.option("--new-words", is_flag=True, help="Make this node its own successor, with a new seed phrase.")
+@click.option(
+    "--new-words", is_flag=True, help="Make this node or client its own successor, with a new seed phrase."
+)
+@click.option(
+    "--since",
+    default="",
+    metavar="TIME",
+    help="With --new-words --stolen for a client: when its seed was last surely safe, such as 2026-03-01T18:00.",
+)
+@click.option(
+    "--keys",
+    default="",
+    metavar="KEYS",
+    help="Propose the keys that --new-words printed on a client's computer without a node.",
+)
 @click.option(
     "--kdf-memory", type=int, help="With --new-words: memory of the passphrase hash, in MiB (default: 256)."
 )
@@ -42,6 +56,8 @@ def replace(
     stolen: bool,
     retire: bool,
     new_words: bool,
+    since: str,
+    keys: str,
     kdf_memory: int | None,
     options: NewcomerOptions,
 ) -> None:
@@ -60,10 +76,13 @@ def replace(
       assent member replace home --lost --listen 192.168.1.30:7711
       assent member replace spare --lost --air-gapped
       assent member replace home --new-words
+      assent member replace home-client --new-words --stolen --since 2026-03-01T18:00
       assent member replace office --retire
       assent member replace ben --with cara
       assent member replace home-coordinator home-client --listen 192.168.1.30:7711
     """
     from assent.cli.member.replacing import Replacement, run_replacement
 
-    run_replacement(call, Replacement(names, successor, lost, stolen, new_words, kdf_memory, retire), options)
+    run_replacement(
+        call, Replacement(names, successor, lost, stolen, new_words, kdf_memory, retire, since, keys), options
+    )

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
+from assent._client.keeping import uses_store
 from assent._client.members.boards import known_board
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import exit_of
 from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node
 from assent._device.members.vacancies import replacement
 from assent._device.members.voters import Voter
+from assent._device.renewal.client_plan import planning_client
 from assent.cli.call import Call
 from assent.cli.member.invitation import invite
 from assent.cli.member.new_nodes import invite_nodes, node_options
@@ -19,9 +22,12 @@ from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.theft import answer_theft
 from assent.events import Level
 from cluster.admin.member_replies import MembersShown
+from cluster.errors import StateError
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
+from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
+from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.nodes import Exit
 
 __all__ = ["Replacement", "run_replacement"]
@@ -38,18 +44,72 @@ class Replacement:
     new_words: bool = False
     kdf_memory_mib: int | None = None
     retire: bool = False
+    since: str = ""
+    keys: str = ""
 
 
 def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
     """Invite the successors, and propose the exchange."""
+    client = call.locate("client", may_be_pending=True)
+    config = read_config(client)
+    if wish.keys or (wish.new_words and config.role == "client" and wish.names == (config.name,)):
+        _replace_client_key(call, wish, options)
+        return
+    refuse_given(
+        {"--since": wish.since}, "needs --new-words --stolen, and the name of this computer's client"
+    )
     if wish.new_words and not options.air_gapped and resume_exchange(call, call.locate()):
         return
     board = known_board(call.locate())
     confirm_if_repeated(call, board, wish.names, "replace")
+    if config.role == "client" and uses_store(client):
+        _warn_of_lost_history(call, board, wish, own_identity_beside(client.database))
     if wish.new_words or any(node_named(board, name) for name in wish.names):
         _replace_nodes(call, board, wish, options)
     else:
         _replace_member(call, wish, options)
+
+
+def _replace_client_key(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
+    from assent._device.renewal.client_proposal import read_keys
+    from assent.cli.member.client_key import propose_keys, renew_client, theft_time
+
+    options.check_not_for_nodes()
+    given = {
+        "--with": wish.successor,
+        "--lost": wish.lost,
+        "--retire": wish.retire,
+        "--listen": options.listen,
+        "--phone": options.is_phone,
+        "--kdf-memory": wish.kdf_memory_mib,
+        "a second name": wish.names[1:],
+    }
+    refuse_given(given, "does not go with a client's new key")
+    if wish.keys:
+        given = {"--new-words": wish.new_words, "--stolen": wish.stolen, "--since": wish.since}
+        refuse_given(given, "belongs on the client's computer, and does not go with --keys")
+        propose_keys(call, wish.names[0], read_keys(wish.names[0], wish.keys), options.spares)
+        return
+    refuse_given({"--since": wish.since and not wish.stolen}, "needs --stolen")
+    stolen_ms = theft_time(wish.since) if wish.stolen else None
+    if planning_client(call.locate()) is None:
+        with suppress(StateError):  # a thief may have ruined the client's log
+            confirm_if_repeated(call, known_board(call.locate()), wish.names, "replace")
+    renew_client(call, call.locate("client"), stolen_ms, options.spares)
+
+
+def _warn_of_lost_history(call: Call, board: Board, wish: Replacement, client: bytes) -> None:
+    """Warn if a newcomer would replace the client of which this computer is the writer or a standby."""
+    if (member := board.history.current.members.get(client)) is None:
+        return
+    nodes = {node.identity for name in wish.names if (node := node_named(board, name))}
+    leaving = nodes - {board.me} if wish.new_words else nodes
+    if member.name in wish.names or any(member in beside(board, node) for node in leaving):
+        call.output.talk(
+            f"warning: the newcomer replaces {member.name} WITHOUT its history. To keep that, stop here and first "
+            f"run `assent member replace {member.name} --new-words` (`assent pages replace-a-clients-key`)",
+            Level.WARNING,
+        )
 
 
 def _replace_nodes(call: Call, board: Board, wish: Replacement, options: NewcomerOptions) -> None:

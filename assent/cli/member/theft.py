@@ -37,6 +37,9 @@ def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
             f"      assent member replace {' '.join(gone)} --listen HOST:PORT",
             Level.WARNING,
         )
+    call.output.talk(
+        "If the device had a standby, or a client with its own seed phrase, see `assent pages replace-a-clients-key`."
+    )
     advice = f"run `assent member suspend {' '.join(names)}{' --whole-device' if secured else ''}` on every node now"
     call.output.talk(
         f"warning: the thief can act until this change counts; {advice} (on a phone, use Members)",

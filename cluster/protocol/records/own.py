@@ -31,6 +31,7 @@ class BehindSign(StrEnum):
     SPEND = "unrecorded-spend"
     REQUEST = "unrecorded-request"
     QUARANTINE = "node-quarantined"
+    STOLEN = "key-stolen"
     STORE_LEFT = "store-left"
     SET_ASIDE = "records-set-aside"
 
@@ -39,6 +40,12 @@ class ClientBehind(Body, frozen=True):
     """This client seems to be an old copy. In all its wallets, programs and the payments that are open now are held."""
 
     sign: BehindSign
+
+
+class ClientSucceeded(Body, frozen=True):
+    """This client is taking a new key. The log so far is that of the identity key `predecessor`."""
+
+    predecessor: Bytes32
 
 
 class MissedSpend(Body, frozen=True):
@@ -72,6 +79,7 @@ OWN_KINDS: dict[str, type[Body]] = {
     "programs-held": ProgramsHeld,
     "programs-resumed": ProgramsResumed,
     "client-behind": ClientBehind,
+    "client-succeeded": ClientSucceeded,
     "missed-spend": MissedSpend,
     "payment-released": PaymentReleased,
     "devices-allowed": DevicesAllowed,

@@ -15,7 +15,7 @@ from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallets_of_client
 from cluster.errors import StateError
-from cluster.process.party import Party, unseal_seed
+from cluster.process.party import Party
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.loop_outs import LoopOutRecord
@@ -65,15 +65,11 @@ class LoopSecrets:
         return claim.witnessed((signature, self._secret[:32], leaf.script, leaf.control_block)).to_bytes()
 
 
-def reseal_loop_outs(party: Party, passphrase: bytes, keys: ConnectionKeys) -> None:
+def reseal_loop_outs(party: Party, present: ConnectionKeys, following: ConnectionKeys) -> None:
     """Seal the secrets of a stopped client's open loop outs under both its present and its next keys."""
     with closing(AllWallets(party, wallets_of_client(party))) as wallets:
         loops = [(ledger.wallet_id, loop) for _, ledger in wallets for loop in open_loops(ledger.book)]
-    if not loops:
-        return
-    seed = unseal_seed(party.datadir, passphrase)
-    old, new = sealing_key(seed.keys(party.config.network)), sealing_key(keys)
-    seed.wipe()
+    old, new = sealing_key(present), sealing_key(following)
     for wallet_id, loop in loops:
         with suppress(StateError):  # an altered record must not keep the client from its new keys
             party.append_records(LoopSecrets.of(loop, old).sealed_in(loop, old, new), wallet_id=wallet_id)

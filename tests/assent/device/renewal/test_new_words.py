@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import os
 import shutil
-from collections.abc import Callable
 from contextlib import closing
-from hashlib import sha256
 from itertools import count
-from pathlib import Path
 
 import pytest
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN
-from worlds.renewing import ENDPOINT, PASSPHRASE, RenewingWorld
+from worlds.renewing import (
+    PASSPHRASE,
+    RenewingWorld,
+    device_of,
+    killed_at,
+    quick_passphrase_hash,  # noqa: F401
+)
 from worlds.seeded import seed_of
 from worlds.spends import STRANGER, payment
 
@@ -30,11 +32,9 @@ from assent.cli.commands import run
 from assent.cli.member.new_words import renewal_note
 from assent.events import ignore
 from cluster.errors import ClusterError
-from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.store import Store
 from cluster.main.loading_node import node_of, policy_judge
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
@@ -50,19 +50,6 @@ from cluster.signer.judge.grants import GrantBody, sign_grant
 from taproot import OFFER
 
 ASKING = OPEN.replace("then: approve", "then: ask")
-SEATS = (
-    Seat("node", "node0", ("node0",)),
-    Seat("client", "node0-client"),
-    Seat("coordinator", "node0-coordinator", endpoint=ENDPOINT),
-)
-CRASHED = 9
-
-
-@pytest.fixture(autouse=True)
-def quick_passphrase_hash(monkeypatch):
-    monkeypatch.setattr(
-        "cluster.protocol.keys.sealed._derive_key", lambda text, salt, cost: sha256(text + salt).digest()
-    )
 
 
 def give_grants(world: RenewingWorld) -> None:
@@ -88,15 +75,6 @@ def world() -> RenewingWorld:
     world.wait(3 * DAY_MS)
     assert world.epochs("node0", "coord") == {2}
     return world
-
-
-def device_of(world: RenewingWorld, root: Path) -> DataDir:
-    datadir = world.write_device(root / "device", state_store=DirectoryLocation(root / "store", "chosen"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(renewal, "Seed", lambda entropy: seed_of("new0"))
-        keys = renewal.make_successor(datadir, SEATS, PASSPHRASE, lambda name, words: None, 19)
-    assert all(world.board("coord").history.current.has(key.identity) for key in keys)
-    return datadir
 
 
 def left_of_grants(world: RenewingWorld, datadir: DataDir) -> list[tuple[int, int]]:
@@ -125,27 +103,6 @@ def check_changed_over(world: RenewingWorld, datadir: DataDir, left: list[tuple[
             assert party.part.identity == seed.keys("regtest").identity().public
             assert party.need_roster().epoch == 2
     assert left_of_grants(world, datadir) == left and not left_of_grants(world, datadir.beside(RETIRED))
-
-
-def killed_at(step: int, act: Callable[[], object]) -> bool:
-    """Run `act` in a process that is killed before its change of the disk with this number. Return True if it was."""
-    if pid := os.fork():
-        status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-        assert status in {0, CRASHED}
-        return status == CRASHED
-    steps = count()
-
-    def dying(real):
-        return lambda *args, **named: os._exit(CRASHED) if next(steps) == step else real(*args, **named)
-
-    try:
-        for name in ("rename", "replace", "mkdir", "rmdir", "unlink"):
-            setattr(os, name, dying(getattr(os, name)))
-        Store.append = dying(Store.append)
-        act()
-        os._exit(0)
-    finally:
-        os._exit(1)
 
 
 def test_the_whole_device_changes_over_with_what_is_left_of_its_grants(world, tmp_path):

@@ -1,0 +1,103 @@
+"""Takes out of a client's log all that came from the store after its seed was stolen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
+
+from assent._client.stored_log.arrivals import forget_arrivals, head_before
+from assent._client.stored_log.downloading import replace_log, set_log_aside
+from assent._client.stored_log.events import LogCut
+from assent._client.stored_log.late_loop_outs import late_loop_outs
+from assent._client.stored_log.remote import has_head
+from assent.events import Progress
+from cluster.errors import ClusterError, StateError
+from cluster.io.storage.copying import remove_with_logs
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.io.storage.witness import Witness
+from cluster.process.clock import system_clock
+from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.records.log import Body, Head, Record
+from cluster.protocol.records.table import note
+
+__all__ = ["cut_log", "trusted_board"]
+
+_STORED_AT_ONCE = 2_000
+
+
+def trusted_board(datadir: DataDir, since_ms: int) -> Board | None:
+    """Return the members by the part of the log that `cut_log` keeps, or None if it keeps all.
+
+    Raise StateError if this machine has no such part.
+    """
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        if (head := head_before(datadir, since_ms)) is None:
+            return None
+        with _records_up_to(datadir, head) as records:
+            return Board.of(records, b"")
+
+
+def cut_log(datadir: DataDir, since_ms: int, keys: Keys, board: Board, progress: Progress) -> None:
+    """Go back to the log before the first download since a time, with the links of `board` and later loop outs.
+
+    This contacts no store, and can be repeated. Call `reset_derived` afterwards.
+    """
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        if (head := head_before(datadir, since_ms)) is None:
+            return
+        path = datadir.path / "cut.sqlite3"
+        remove_with_logs(path)
+        with Store.create(path) as log:
+            with _records_up_to(datadir, head) as records:
+                while part := list(islice(records, _STORED_AT_ONCE)):
+                    log.append(part)
+            _add_links(log, board)
+            log.append(late_loop_outs(log, _present_records(datadir), keys))
+        aside = set_log_aside(datadir.database)
+        replace_log(datadir, path)
+        Witness.beside(path).unlink(missing_ok=True)
+        forget_arrivals(datadir, since_ms)
+    progress(LogCut(head.height, str(aside)))
+
+
+@contextmanager
+def _records_up_to(datadir: DataDir, head: Head) -> Iterator[Iterator[Record]]:
+    """The hash proves the records, so any file that leads to it will do."""
+    files = (datadir.database, *sorted(datadir.path.glob(f"set-aside-*/{datadir.database.name}")))
+    for file in files if head.height else ():
+        try:
+            log = Store.open(file)
+        except (ClusterError, ValueError):
+            continue
+        with log:
+            if has_head(log, head):
+                log.verify(0, head.height)
+                yield islice(log.read(), head.height)
+                return
+    raise StateError(
+        "this computer has no copy of the client's log from before that time; use one that has, or restore "
+        "an older backup of the store, as `assent pages replace-a-clients-key` says",
+        code="no-trusted-log",
+    )
+
+
+def _present_records(datadir: DataDir) -> Iterator[Record]:
+    # The thief may have made this log unreadable.
+    with suppress(ClusterError, ValueError), Store.open(datadir.database) as log:
+        yield from log.read()
+
+
+def _add_links(log: Store, source: Board) -> None:
+    board = Board.of(log.read(), b"")
+    assert board is not None  # a store is turned on only for a client with a roster
+
+    def store(entry: Body) -> None:
+        log.append([note(entry)])
+        board.apply(entry)
+
+    accept(board, Offer(everything(source).links), system_clock().wall_ms, store)

@@ -1,0 +1,173 @@
+"""A client that takes a new key in its own data directory, alone or together with the node beside it.
+
+Each step can be repeated. docs/guides/replace-a-clients-key.md has the reasons.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing, suppress
+
+from msgspec.structs import replace
+
+from assent._client.keeping import may_drive, uses_store
+from assent._client.members.boards import known_board, node_beside
+from assent._device.locating import NEXT_KEY
+from assent._device.renewal.client_plan import KeyPlan, delete_plan, plan_seed, read_plan, write_plan
+from assent._device.renewal.client_records import pass_on_everything, pass_on_history
+from assent._device.renewal.companions import share_board, write_keys
+from assent.events import Progress
+from cluster.errors import ClusterError, StateError
+from cluster.features.pairing.process.carrier import Carrier
+from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.process.device_connection import now
+from cluster.process.party import opened, own_identity_beside, unseal_seed
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Offer, accept, everything
+
+__all__ = ["admitting_board", "change_client_key", "check_source", "is_key_due", "make_next_key"]
+
+
+def check_source(client: DataDir, stolen_ms: int | None) -> None:
+    """Raise StateError if this copy of a client has no history that its successor could take."""
+    if stolen_ms is not None:
+        _trusted_board(client, stolen_ms)
+    elif not may_drive(client):
+        raise StateError(
+            "this copy of the client is a standby; run this on the writer, or first run `assent client take-over`, "
+            "or after a theft give --stolen instead",
+            code="not-writer",
+        )
+
+
+def make_next_key(
+    client: DataDir, passphrase: bytes, stolen_ms: int | None, record: Callable[[str, Sequence[str]], None]
+) -> KeyPlan:
+    """Create the successor's seed, whose phrase `record` has the owner write down.
+
+    That of an earlier attempt is used again, since a withdrawn change can still count.
+    """
+    place = client.beside(NEXT_KEY)
+    if place.seed_file.exists():
+        seed = unseal_seed(place, passphrase)
+    else:
+        seed = Seed(os.urandom(32))
+        record(read_config(client).name, seed.words())
+    plan = plan_seed(client, seed, passphrase, stolen_ms)
+    seed.wipe()
+    return plan
+
+
+def is_key_due(client: DataDir) -> bool:
+    """Return True if this device knows that the next key counts, and has not failed to take it."""
+    plan = read_plan(client)
+    if plan is None or plan.obstacle:
+        return False
+    return plan.identity in known_board(node_beside(client) or client).history.current.members
+
+
+def admitting_board(client: DataDir, plan: KeyPlan, passphrase: bytes) -> Board | None:
+    """Return the verified links that make the successor a member, or None if there are none yet."""
+    if (node := node_beside(client)) is not None:
+        board = known_board(node)
+    else:
+        board = _trusted_board(client, plan.stolen_ms)
+        if plan.identity not in board.history.current.members:
+            _ask_coordinators(client, board, passphrase)
+    return board if plan.identity in board.history.current.members else None
+
+
+def change_client_key(client: DataDir, passphrase: bytes, progress: Progress) -> KeyPlan | None:
+    """Give a stopped client its next key and return the plan, or return None if that key does not count yet."""
+    if (plan := read_plan(client)) is None:
+        return None
+    if own_identity_beside(client.database) != plan.identity:
+        try:
+            if (board := admitting_board(client, plan, passphrase)) is None:
+                _check_not_misled(client)
+                return None
+            _change(client, plan, board, passphrase, progress)
+        except ClusterError as error:
+            write_plan(client, replace(plan, obstacle=str(error)))
+            raise
+    delete_plan(client)
+    return plan
+
+
+def _check_not_misled(client: DataDir) -> None:
+    """A forged link must not make `assent run` restart for ever. An earlier obstacle is over."""
+    plan = read_plan(client)
+    assert plan is not None  # the caller has read it
+    write_plan(client, replace(plan, obstacle=""))
+    if is_key_due(client):
+        raise StateError("the change in this log is not valid; wait for the real one", code="invalid-roster")
+
+
+def _change(client: DataDir, plan: KeyPlan, board: Board, passphrase: bytes, progress: Progress) -> None:
+    if process_at(client.control_socket):
+        raise StateError("its wallet service still runs; stop that", code="command-not-applicable")
+    place = client.beside(NEXT_KEY)
+    with ExitStack() as stack:
+        stack.callback((old := unseal_seed(client, passphrase)).wipe)
+        stack.callback((new := unseal_seed(place, passphrase)).wipe)
+        if new.keys(client.network).identity().public != plan.identity:
+            raise StateError(f"{place.seed_file} is not the seed that was proposed", code="wrong-seed")
+        if old.keys(client.network).identity().public != plan.identity:  # otherwise only public.json is left
+            _choose_log(client, plan, board, old, progress)
+            _pass_on(client, plan, board, old, new)
+        with opened(client, "client") as party:
+            write_keys(
+                party, board.history.current.members[plan.identity], new, read_private(place.seed_file)
+            )
+
+
+def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progress: Progress) -> None:
+    if plan.stolen_ms is not None:
+        from assent._client.stored_log.cutting import cut_log
+
+        cut_log(client, plan.stolen_ms, old.keys(client.network), board, progress)
+    elif uses_store(client):
+        from assent._client.stored_log.last_look import take_newest_log
+        from assent._client.stored_log.succeeding import is_moving_to
+
+        if not is_moving_to(client, plan.identity):
+            take_newest_log(client, old.copy().keys(client.network), progress)
+
+
+def _pass_on(client: DataDir, plan: KeyPlan, board: Board, old: Seed, new: Seed) -> None:
+    pass_on = pass_on_everything if plan.stolen_ms is None else pass_on_history
+    with opened(client, "client") as party:
+        share_board(board, party)
+        pass_on(party, old.keys(client.network), new.keys(client.network))
+        if uses_store(client) or any(record.kind == "writer" for record in party.standing):
+            from assent._client.stored_log.succeeding import begin_move
+
+            begin_move(party, old, new.keys(client.network), is_stolen=plan.stolen_ms is not None)
+
+
+def _trusted_board(client: DataDir, stolen_ms: int | None) -> Board:
+    if stolen_ms is not None:
+        from assent._client.stored_log.cutting import trusted_board
+
+        if (board := trusted_board(client, stolen_ms)) is not None:
+            with suppress(ClusterError):  # the later links count only if they verify
+                accept(board, Offer(everything(known_board(client)).links), now().wall_ms, board.apply)
+            return board
+    return known_board(client)
+
+
+def _ask_coordinators(client: DataDir, board: Board, passphrase: bytes) -> None:
+    """A coordinator admits only a member's key, so once the change counts, only the new key can learn of it."""
+    config, seed = read_config(client), unseal_seed(client.beside(NEXT_KEY), passphrase)
+    secret = seed.keys(client.network).transport().secret
+    seed.wipe()
+    for entry in board.roster.coordinators:
+        address = CoordinatorAddress(config.coordinators.get(entry.name, entry.endpoint), entry.transport)
+        with closing(Carrier(address, board, secret, config.socks)) as carrier:
+            carrier.exchange(board.apply)

@@ -1,0 +1,60 @@
+"""A loop out's coins can be claimed under a new key, wherever the theft has cut the log."""
+
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds.paper_loops import lending, looper  # noqa: F401
+
+from assent._client.members.boards import known_board
+from assent._client.payment_state.loop_outs import open_loops
+from assent._client.stored_log.arrivals import note_arrival
+from assent._client.stored_log.cutting import cut_log
+from assent._device.renewal.client_records import pass_on_history
+from assent.events import ignore
+from cluster.process.party import opened
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Head
+
+# ruff: noqa: F811 -- fixtures
+
+pytestmark = pytest.mark.slow
+
+
+def succeed(looper):
+    new = SimpleNamespace(identity=looper.keys.identity, transport=Seed(bytes(32)).keys("regtest").transport)
+    cut_log(looper.datadir, 0, looper.keys, known_board(looper.datadir), ignore)
+    with opened(looper.datadir) as party:
+        pass_on_history(party, looper.keys, new)
+    looper.keys = new
+
+
+@pytest.mark.parametrize("is_claimed", [False, True])
+@pytest.mark.parametrize("is_older", [False, True])
+def test_an_open_loop_out_is_claimed(looper, is_older, is_claimed):
+    if is_older:
+        looper.start()
+    note_arrival(looper.datadir, Head(), Head())
+    if not is_older:
+        looper.start()
+    looper.lock()
+    if is_claimed:
+        assert looper.step().status == "claiming"
+        looper.node.pool.clear()
+    succeed(looper)
+    assert (looper.step().status, looper.errors) == ("claiming", []) and looper.node.pool
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_changed_loop_out_is_not_taken(looper, is_older):
+    if is_older:
+        looper.start()
+    note_arrival(looper.datadir, Head(), Head())
+    if not is_older:
+        looper.start()
+    with looper.opened() as (_, wallet):
+        [loop] = open_loops(wallet.book)
+        wallet.ledger.append([replace(loop, address_index=999)])
+    succeed(looper)
+    with looper.opened() as (_, wallet):
+        assert [it.address_index for it in open_loops(wallet.book)] == [loop.address_index] * is_older
