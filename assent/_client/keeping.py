@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from assent.events import Progress, ignore
-from cluster.errors import ClusterError, StateError, Waiting
+from assent._client.store_use import NotKept, uses_store
+from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 
@@ -19,39 +17,14 @@ if TYPE_CHECKING:
 
 __all__ = [
     "NotKept",
-    "begin",
     "is_kept",
     "keep",
     "keep_all",
     "kept_client",
-    "prepare",
     "may_drive",
-    "role_file",
     "unlock_store",
     "uses_store",
 ]
-
-
-class NotKept(Waiting):
-    """The store has not confirmed the log, so the act must not happen yet. Its records may still take effect."""
-
-
-def role_file(datadir: DataDir) -> Path:
-    """Return the file that says whether this data directory is the writer or a standby."""
-    return datadir.store_role_file
-
-
-def uses_store(datadir: DataDir) -> bool:
-    """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
-    if role_file(datadir).exists():
-        return True
-    try:
-        if b"state_store" not in datadir.config_file.read_bytes().replace(b"\0", b""):  # it may be UTF-16
-            return False
-    except FileNotFoundError:
-        return False
-    config = read_config(datadir)
-    return config.role == "client" and config.state_store is not None
 
 
 def may_drive(datadir: DataDir) -> bool:
@@ -67,31 +40,6 @@ def unlock_store(datadir: DataDir, keys: Keys) -> None:
     """Let this process write to the client's store. This contacts nothing."""
     if uses_store(datadir):
         _uploader(datadir).unlock(keys)
-
-
-def begin(datadir: DataDir, progress: Progress = ignore) -> None:
-    """Compare the log with the store, and take the store's log if it wins. Call this before the log is opened.
-
-    Raises:
-        StateError: this data directory is a standby.
-        NotKept: the store does not answer, or lacks what it confirmed.
-    """
-    if uses_store(datadir):
-        from assent._client.stored_log.taking import begin_as_writer
-
-        begin_as_writer(_uploader(datadir), progress)
-
-
-def prepare(datadir: DataDir, progress: Progress = ignore) -> None:
-    """Call `begin` before something new is recorded. A silent store is no error, since the act itself will wait."""
-    try:
-        begin(datadir, progress)
-    except NotKept as error:
-        if isinstance(error.__cause__, ClusterError):  # the passphrase is wrong or unreadable
-            raise error.__cause__ from None
-        if error.code != "store-pending":
-            error.facts = {"outcome": None}
-            raise
 
 
 def keep(party: Party, *, fresh: bool = False) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from threading import Lock, Thread
 from typing import TYPE_CHECKING, NamedTuple
 
-from assent._client.keeping import NotKept, role_file, uses_store
+from assent._client.keeping import NotKept, uses_store
 from assent._client.stamps import file_stamp, log_stamp
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -36,7 +36,7 @@ class StoreGate:
 
     def __init__(self, datadir: DataDir) -> None:
         self.datadir = datadir
-        self._role_file = role_file(datadir)
+        self._role_file = datadir.store_role_file
         self._config_file = datadir.config_file
         self._setting: tuple[object, bool] = (None, False)
         self._lock = Lock()

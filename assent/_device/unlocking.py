@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from assent._client.keeping import uses_store
 from assent._client.relayed.connection import shares_a_client
-from assent._client.stored_log.relaying import relaying_node
+from assent._client.takeover.relaying import relaying_node
 from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import click
 
-from assent._client.stored_log.relaying import relaying_node
+from assent._client.takeover.relaying import relaying_node
 from cluster.io.storage.datadir import DataDir
-
-if TYPE_CHECKING:
-    from assent.cli.call import Call
 
 __all__ = ["acting_party"]
 
@@ -18,9 +15,9 @@ _RELAYED = frozenset({"balance", "history", "payees", "payments", "receive", "pa
 """The commands that a node's device sends to the writer."""
 
 
-def acting_party(call: Call, client: DataDir) -> DataDir:
+def acting_party(named: Path | None, client: DataDir) -> DataDir:
     """Return the node beside a standby if it relays this command, unless --datadir names the standby itself."""
     context = click.get_current_context(silent=True)
     is_relayed = context is not None and context.command_path.partition(" ")[2] in _RELAYED
-    is_named = DataDir.locate(call.datadir, client.network).path == client.path
+    is_named = DataDir.locate(named, client.network).path == client.path
     return (relaying_node(client) if is_relayed and not is_named else None) or client

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -118,7 +118,7 @@ class Call(Struct, frozen=True):
         if role == "client" and datadir.store_role_file.exists():
             from assent.cli.at_standby import acting_party
 
-            datadir = acting_party(self, datadir)
+            datadir = acting_party(self.datadir, datadir)
         if not may_be_pending and datadir.pending_file.exists():
             from assent._device.pending import require_member
 
@@ -190,7 +190,11 @@ def _store_of(call: Call) -> AbstractContextManager[None]:
     from assent.cli.at_standby import acting_party
     from assent.cli.stored_client import using_store
 
-    return using_store(call, datadir) if acting_party(call, datadir) is datadir else nullcontext()
+    if acting_party(call.datadir, datadir) is not datadir:
+        return nullcontext()
+    asks = call.passphrase.asks
+    unlock = partial(call.unlock if asks else call.keep_passphrase, datadir)
+    return using_store(datadir, unlock, call.output.report, asks=asks)
 
 
 def common(command: Callable[..., None]) -> Callable[..., None]:

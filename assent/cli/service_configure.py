@@ -75,7 +75,7 @@ def configure(call: Call, **changes: str | None) -> None:
 
 
 def _kept(call: Call, client: DataDir) -> AbstractContextManager[None]:
-    from assent._client.stored_log.webhooks import keeping_webhooks
+    from assent._client.takeover.webhooks import keeping_webhooks
 
     return keeping_webhooks(call.output.report, client, call.unlock(client).keys(client.network))
 

@@ -6,9 +6,10 @@ from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import partial
 
-from assent._client.keeping import begin, may_drive
+from assent._client.keeping import may_drive
 from assent._client.service_config import read_service_config
 from assent._client.stored_log.role import Role, read_role, standby_text
+from assent._client.takeover.starting import begin
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Event, Progress
 from assent.service.events import ServiceTrouble

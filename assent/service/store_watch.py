@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from assent._client.keeping import role_file, uses_store
+from assent._client.keeping import uses_store
 from assent._client.stamps import file_stamp
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -31,7 +31,7 @@ class StoreWatch:
         return self._now != self._first
 
     def _read_stamps(self) -> object:
-        return file_stamp(role_file(self._datadir)), file_stamp(self._datadir.config_file)
+        return file_stamp(self._datadir.store_role_file), file_stamp(self._datadir.config_file)
 
     def _read_state(self) -> object:
         if not uses_store(self._datadir):

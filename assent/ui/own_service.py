@@ -14,7 +14,7 @@ from assent._client.addresses.addresses import NewAddress, new_address
 from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
-from assent._client.keeping import NotKept, keep_all, kept_client, prepare
+from assent._client.keeping import NotKept, keep_all, kept_client
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.plan import Plan
@@ -23,6 +23,7 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.store_gate import StoreGate
+from assent._client.takeover.starting import prepare
 from assent._client.wallets import require_complete, shown_wallet
 from assent.events import Progress, ignore
 from assent.phone import reports

@@ -20,7 +20,6 @@ from worlds.waiting import PATIENCE_S
 
 from assent._client.channels import history
 from assent._client.channels.stored_capacity import read_totals
-from assent._client.keeping import role_file
 from assent._client.payment_state.ledger import Ledger
 from assent._client.stored_log.uploader import forget_uploader
 from assent._client.tokens.connections import AppLimits, Connections, create_connection
@@ -531,5 +530,5 @@ def test_an_app_gets_no_invoice_and_no_refusal_while_the_store_is_down(apps, clu
         assert answer(refused) == "PAYMENT_FAILED"
     finally:
         store_state_store(datadir, None)
-        role_file(datadir).unlink()
+        datadir.store_role_file.unlink()
         forget_uploader(datadir)

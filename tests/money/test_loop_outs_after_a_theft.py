@@ -9,8 +9,8 @@ from worlds.paper_loops import lending, looper  # noqa: F401
 from assent._client.members.boards import known_board
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.stored_log.arrivals import note_arrival
-from assent._client.stored_log.cutting import cut_log
 from assent._device.renewal.client_records import pass_on_history
+from assent._device.renewal.log_cut import cut_log
 from assent.events import ignore
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed

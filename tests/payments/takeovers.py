@@ -10,7 +10,7 @@ from payments.program_oracle import ProgramOracle
 from payments.programs import ProgramHistory
 from payments.stand_ins import MemoryStore, Setting
 
-from assent._client.keeping import NotKept, role_file
+from assent._client.keeping import NotKept
 
 
 class TakeoverOracle(ProgramOracle):
@@ -41,7 +41,7 @@ class TakeoverHistory(ProgramHistory):
         self._fault = "none"
         self._confirmed = -1
         self._stored = self._backup = self._copy()
-        role_file(self.computers[0]._datadir).touch()
+        self.computers[0]._datadir.store_role_file.touch()
         setting.patch.setattr("assent._client.stored_log.uploader.uploader_of", lambda _: self)
 
     def keep(self, height: int, *, fresh: bool = False) -> None:

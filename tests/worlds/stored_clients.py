@@ -7,10 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from assent._client.keeping import unlock_store
-from assent._client.stored_log import taking
 from assent._client.stored_log.publishing import publish
 from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.uploader import forget_uploader
+from assent._client.takeover import taking
+from assent._client.takeover.completing import complete_log
 from assent.events import ignore
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.checking import take_inventory
@@ -18,6 +19,7 @@ from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.process import state_mirror
 from cluster.process.config_edit import store_state_store
+from cluster.process.party import opened
 
 
 @dataclass
@@ -65,6 +67,8 @@ def turn_on(datadir, keys, cluster_id, folder: Path):
     """Write the whole log to a store in `folder`. The client's lock must be free."""
     folder.mkdir(mode=0o700, exist_ok=True)
     store_state_store(datadir, DirectoryLocation(folder))
+    with opened(datadir, "client") as party:
+        complete_log(party, keys)
     with closing(Remote.open(datadir, keys, cluster_id=cluster_id)) as remote:
         publish(remote, take_inventory(remote.store, remote.writer.sealer), ignore)
     restart(datadir, keys)

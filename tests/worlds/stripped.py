@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from assent._client.stored_log.derived import reset_derived
+from assent._client.takeover.derived import reset_derived
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.keeping import is_kept, keep, uses_store
+from assent._client.keeping import keep
 from assent._client.payment_state.ledger import Ledger
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import read

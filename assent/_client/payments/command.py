@@ -116,7 +116,7 @@ class PaymentCommand:
     def _confirm_error(self, error: ClusterError, *, has_bill: bool) -> None:
         party = self.wallet.ledger.party
         if party is not None and uses_store(party.datadir):
-            from assent._client.stored_log.outcomes import confirm_error
+            from assent._client.payments.confirming import confirm_error
 
             is_prompt = self.confirm is not None or not has_bill
             confirm_error(party, error, has_instructed=self._has_instructed, is_prompt=is_prompt)

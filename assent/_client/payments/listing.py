@@ -62,6 +62,6 @@ def as_confirmed(wallet: SyncedWallet, payments: Sequence[PaymentInfo]) -> list[
     party = wallet.ledger.party
     if party is None or not uses_store(party.datadir):
         return list(payments)
-    from assent._client.stored_log.outcomes import confirmed_payments
+    from assent._client.payments.confirming import confirmed_payments
 
     return confirmed_payments(party, payments)

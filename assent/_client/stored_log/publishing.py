@@ -8,7 +8,6 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from assent._client.stored_log.completing import complete_log
 from assent._client.stored_log.events import RecordsCopied
 from assent._client.stored_log.former import record_leaving
 from assent._client.stored_log.remote import Remote, last_writer, local_log, next_records
@@ -19,7 +18,6 @@ from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.renewing import empty
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
-from cluster.process.party import opened
 from cluster.protocol.records.table import note
 
 __all__ = ["extend", "publish"]
@@ -31,22 +29,15 @@ def publish(remote: Remote, inventory: Inventory, progress: Progress) -> None:
     """Replace the store's contents with the local log, as its writer.
 
     Raise VersionConflict if the store has changed since `inventory`. The caller holds the lock of uploads, and has
-    checked that nothing is lost.
+    completed the log and checked that nothing is lost.
     """
-    _complete(remote, progress)
     position = empty(remote.store, remote.writer, inventory, time.time_ns() // 1_000_000)
     _upload(remote, position, _write_hidden, progress)
 
 
 def extend(remote: Remote, position: Position, progress: Progress) -> None:
     """Act as `publish` on a store that has the start of the local log, up to `position`."""
-    _complete(remote, progress)
     _upload(remote, remote.append(position, []), _write, progress)
-
-
-def _complete(remote: Remote, progress: Progress) -> None:
-    with opened(remote.datadir, "client") as party:
-        complete_log(party, remote.keys, progress)
 
 
 def _upload(

@@ -11,7 +11,6 @@ from pathlib import Path
 
 from msgspec import DecodeError, Struct, json
 
-from assent._client.keeping import role_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.records.writers import WriterRecord
@@ -57,7 +56,7 @@ class LocalRole(Struct, frozen=True):
 
 def read_role(datadir: DataDir) -> LocalRole:
     """Return the directory's role. Without a valid file it is a standby, which can take over."""
-    if (file := role_file(datadir)).exists():
+    if (file := datadir.store_role_file).exists():
         with suppress(DecodeError, UnicodeError):
             return json.decode(read_private(file), type=LocalRole)
     return LocalRole()
@@ -65,7 +64,7 @@ def read_role(datadir: DataDir) -> LocalRole:
 
 def write_role(datadir: DataDir, role: LocalRole) -> None:
     """Store the directory's role durably. The caller holds the lock of uploads."""
-    write_private(role_file(datadir), json.encode(role))
+    write_private(datadir.store_role_file, json.encode(role))
 
 
 def move_file(datadir: DataDir) -> Path:

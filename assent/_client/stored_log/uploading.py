@@ -6,8 +6,8 @@ import time
 
 from msgspec.structs import replace
 
-from assent._client.keeping import NotKept
 from assent._client.stamps import log_stamp
+from assent._client.store_use import NotKept
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
 from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
 from cluster.io.state_store.batches import Position

@@ -94,7 +94,7 @@ def _find_payment(node: Node, typed: str) -> Found[Matter]:
     from assent._client.payments.request_ids import PaymentRequest, request_at_client
     from assent._client.relayed.connection import ServiceConnection, shares_a_client
     from assent._client.relayed.reading import fetch_payments
-    from assent._client.stored_log.relaying import relaying_node
+    from assent._client.takeover.relaying import relaying_node
 
     client, payment, trouble = node.datadir.beside("client"), None, ""
     if (

@@ -129,12 +129,12 @@ def _change(client: DataDir, plan: KeyPlan, board: Board, passphrase: bytes, pro
 
 def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progress: Progress) -> None:
     if plan.stolen_ms is not None:
-        from assent._client.stored_log.cutting import cut_log
+        from assent._device.renewal.log_cut import cut_log
 
         cut_log(client, plan.stolen_ms, old.keys(client.network), board, progress)
     elif uses_store(client):
-        from assent._client.stored_log.last_look import take_newest_log
         from assent._client.stored_log.succeeding import is_moving_to
+        from assent._client.takeover.last_look import take_newest_log
 
         if not is_moving_to(client, plan.identity):
             take_newest_log(client, old.copy().keys(client.network), progress)
@@ -153,7 +153,7 @@ def _pass_on(client: DataDir, plan: KeyPlan, board: Board, old: Seed, new: Seed)
 
 def _trusted_board(client: DataDir, stolen_ms: int | None) -> Board:
     if stolen_ms is not None:
-        from assent._client.stored_log.cutting import trusted_board
+        from assent._device.renewal.log_cut import trusted_board
 
         if (board := trusted_board(client, stolen_ms)) is not None:
             with suppress(ClusterError):  # the later links count only if they verify

@@ -34,7 +34,7 @@ def pass_on_everything(party: Party, old: ConnectionKeys, new: ConnectionKeys) -
 
 def pass_on_history(party: Party, old: ConnectionKeys, new: ConnectionKeys) -> None:
     """Give the next keys nothing that a thief of the old ones could use, and hold the programs and open payments."""
-    from assent._client.stored_log.derived import reset_derived
+    from assent._client.takeover.derived import reset_derived
 
     # No key opens this record, and the log outranks service.yaml after the reset.
     party.append_records(WebhooksRecord(now().wall_ms, ()), ClientBehind(now().wall_ms, BehindSign.STOLEN))

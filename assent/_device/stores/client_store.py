@@ -9,12 +9,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.keeping import uses_store
-from assent._client.stored_log.choosing import leave_store, renew_store, use_store
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import close_former
 from assent._client.stored_log.remote import Remote, has_head, local_log
 from assent._client.stored_log.role import Role, read_role
 from assent._client.stored_log.unsettled import ActKind, read_acts, write_acts
+from assent._client.takeover.choosing import leave_store, renew_store, use_store
 from assent._device.state_store import StoreCheck, StoreContents, StoreFinding, StoreSummary
 from assent._device.stores.events import Caution
 from assent._device.stores.logins import check_client_login

@@ -10,13 +10,14 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.client_device import roster_of_node
-from assent._client.keeping import begin, unlock_store, uses_store
+from assent._client.keeping import unlock_store, uses_store
 from assent._client.price.source import source_file as price_file
 from assent._client.service_config import parse_service_config, read_service_text, service_file
-from assent._client.stored_log.choosing import use_store
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.role import Role, read_role
+from assent._client.takeover.choosing import use_store
+from assent._client.takeover.starting import begin
 from assent._device.datadir import clear_half_made, make_datadir
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution

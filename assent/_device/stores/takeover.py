@@ -15,8 +15,8 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent._client.stored_log.remote import Remote, last_writer, local_log
 from assent._client.stored_log.role import Role, place_of, read_role
-from assent._client.stored_log.taking import take_over
 from assent._client.stored_log.uploading import Uploads
+from assent._client.takeover.taking import take_over
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution, Step
 from assent.events import Progress

@@ -10,8 +10,9 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from assent._client.keeping import NotKept, begin, unlock_store, uses_store
+from assent._client.keeping import NotKept, unlock_store, uses_store
 from assent._client.members.known import node_beside
+from assent._client.takeover.starting import begin
 from assent._device.processes.processes import parties_of
 from assent._device.renewal.client_key import admitting_board, change_client_key, check_source, make_next_key
 from assent._device.renewal.client_plan import KeyPlan, read_plan

@@ -2,26 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 from assent._client.approver.reading import ApproverReader
 from assent._client.holdings import Balance
 from assent._client.relayed.reading import WalletReport, fetch_report, with_channels
+from assent.cli.approver_reader import reading
 from assent.cli.call import Call
-from assent.cli.people import as_person
 from assent.events import Level
 from cluster.errors import ClusterError
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["balances_at_approver", "reading"]
-
-
-@contextmanager
-def reading(call: Call, wallet: str) -> Iterator[ApproverReader]:
-    """Unlock and connect this device, and yield its way to the wallet."""
-    with as_person(call) as (connection, _):
-        yield ApproverReader.open(connection, wallet)
+__all__ = ["balances_at_approver"]
 
 
 def balances_at_approver(call: Call, wallet: str) -> tuple[WalletReport, dict[str, Balance]]:

@@ -93,7 +93,7 @@ def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
     if is_approver(call):
         from assent._client.relayed.reading import fetch_report
-        from assent.cli.money.at_approver import reading
+        from assent.cli.approver_reader import reading
 
         with reading(call, wallet) as reader:
             return fetch_report(reader, with_history=with_history)
@@ -164,7 +164,7 @@ def coins(call: Call, *, wallet: str) -> None:
 def _read_coins(call: Call, wallet: str) -> tuple[Freshness, Sequence[Utxo]]:
     if is_approver(call):
         from assent._client.relayed.reading import fetch_coins, fetch_report
-        from assent.cli.money.at_approver import reading
+        from assent.cli.approver_reader import reading
 
         with reading(call, wallet) as reader:
             return fetch_report(reader, with_history=False).freshness, fetch_coins(reader)

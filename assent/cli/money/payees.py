@@ -11,8 +11,8 @@ from assent._client.policy_payees import NamedProfile, PolicyPayee, policy_payee
 from assent._client.relayed.connection import ServiceConnection
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
+from assent.cli.approver_reader import reading
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.money.at_approver import reading
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.policy.at_approver import warn_of_gaps
 from assent.events import Level

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client.approver.policies import NodePolicies, read_policies
+from assent.cli.approver_reader import reading
 from assent.cli.call import Call
-from assent.cli.money.at_approver import reading
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line

@@ -11,7 +11,7 @@ from assent._client.payment_state.event_log import EventLog
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.unrecorded import records_of_facts
 from assent._client.signing.verdicts import NodeVerdict
-from assent._client.stored_log.completing import complete_log
+from assent._client.takeover.completing import complete_log
 from assent._client.tokens.tokens import revoke_token
 from cluster.errors import StateError
 from cluster.process.party import Party, opened

@@ -7,9 +7,10 @@ from contextlib import contextmanager
 import pytest
 from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
 
-from assent._client.keeping import NotKept, begin, is_kept, keep_all, role_file
+from assent._client.keeping import NotKept, is_kept, keep_all
 from assent._client.stored_log import uploader
 from assent._client.stored_log.remote import local_log
+from assent._client.takeover.starting import begin
 from assent._device.datadir import make_datadir, make_part
 from cluster.errors import ClusterError
 from cluster.io.state_store import StoreUnavailable
@@ -191,7 +192,7 @@ def test_a_silent_store_leaves_the_clients_lock_free(home, faults, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "remove", [lambda it: role_file(it).unlink(), lambda it: store_state_store(it, None)]
+    "remove", [lambda it: it.store_role_file.unlink(), lambda it: store_state_store(it, None)]
 )
 def test_an_edit_makes_no_standby_a_writer(office, remove):
     remove(office)

@@ -11,7 +11,6 @@ from worlds.ports import free_port
 from worlds.stored_clients import copy_of, standby_of, take_over, turn_on
 from worlds.waiting import eventually
 
-from assent._client.keeping import role_file
 from assent._client.service_config import service_file
 from assent._client.stored_log.former import record_leaving
 from assent._client.stored_log.remote import local_log, upload_lock
@@ -75,7 +74,7 @@ def test_one_process_gets_a_store_is_deposed_takes_over_and_leaves(tmp_path):
         with local_log(datadir) as log:
             record_leaving(datadir, log, read_config(datadir).state_store)
         store_state_store(datadir, None)
-        role_file(datadir).unlink()
+        datadir.store_role_file.unlink()
         eventually(lambda: not (datadir.path / "state-store.former").exists())
         eventually(lambda: contact(datadir).get("is_off"))
     with upload_lock(backup) as hanging, running(backup):

@@ -12,9 +12,10 @@ from worlds.ports import free_port
 from worlds.stored_clients import Faults, copy_of, standby_of, take_over, turn_on
 from worlds.waiting import eventually
 
-from assent._client.keeping import NotKept, begin, keep_all
+from assent._client.keeping import NotKept, keep_all
 from assent._client.store_gate import StoreGate
 from assent._client.stored_log.uploader import forget_uploader
+from assent._client.takeover.starting import begin
 from assent._client.tokens.tokens import revoke_token
 from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring import health, metrics_text

@@ -10,11 +10,11 @@ from payments.computer import Power
 from payments.wallets.machines import Client
 from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
 
-from assent._client.keeping import begin
 from assent._client.records import wallets_of_client
 from assent._client.stored_log import uploader
 from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.uploader import Uploader, uploader_of
+from assent._client.takeover.starting import begin
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store

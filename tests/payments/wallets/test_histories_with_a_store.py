@@ -18,7 +18,7 @@ GATES = {
     "assent.service.held_requests.is_kept": "a request left",
     "assent._client.payments.broadcasting.is_kept": "a transaction left",
     "assent._client.payments.command.keep": "not paid",
-    "assent._client.stored_log.outcomes.keep": "not paid",
+    "assent._client.payments.confirming.keep": "not paid",
 }
 """Each gate, with what the oracle finds without it."""
 
@@ -40,6 +40,5 @@ def test_the_promises_hold_with_a_store(start, capsys):
 @pytest.mark.parametrize("gate", GATES)
 def test_the_search_finds_a_missing_gate(start, capsys, monkeypatch, gate):
     monkeypatch.setattr(gate, lambda *_, **__: True)
-    with pytest.raises(AssertionError, match=f"^8: {GATES[gate]}") as raised:
+    with pytest.raises(AssertionError, match=f"^8: {GATES[gate]}"):
         [start.run(capsys, seed) for seed in range(1, 100)]
-    open("/tmp/gates/seeds","a").write(gate+str(getattr(raised.value,"__notes__",""))[:14]+"\n")

@@ -9,9 +9,9 @@ from assent._client.channels.kept import has_store, keep_ledger
 from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, failure_of, loop_out_of
-from assent._client.channels.loop_out.unsent import may_be_revealed
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.channels.unsent_claims import may_be_revealed
 from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING
 from assent._client.payment_state.ledger import Ledger

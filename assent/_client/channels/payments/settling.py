@@ -8,11 +8,11 @@ from contextlib import nullcontext, suppress
 from typing import ClassVar
 
 from assent._client.channels.kept import keep_ledger
-from assent._client.channels.loop_out.unsent import may_be_revealed
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.results import refresh_books
+from assent._client.channels.unsent_claims import may_be_revealed
 from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED
 from assent._client.payment_state.loop_outs import loop_of

@@ -15,14 +15,15 @@ from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_ove
 from assent._client.deliveries.recorded import settle_webhooks
 from assent._client.device_access import device_access
 from assent._client.held_programs import hold_of
-from assent._client.keeping import begin, keep_all
+from assent._client.keeping import keep_all
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
 from assent._client.service_config import service_file
 from assent._client.state import KnownWallet, open_wallet
-from assent._client.stored_log import last_look, taking
-from assent._client.stored_log.choosing import leave_store
 from assent._client.stored_log.remote import Remote
+from assent._client.takeover import last_look, taking
+from assent._client.takeover.choosing import leave_store
+from assent._client.takeover.starting import begin
 from assent._client.tokens.tokens import TokenOrder, create_token, read_tokens
 from assent._device.datadir import kdf_cost
 from assent._device.passphrase import change_passphrase

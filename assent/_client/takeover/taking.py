@@ -9,8 +9,6 @@ from contextlib import closing
 from msgspec.structs import replace
 
 from assent._client.keeping import NotKept
-from assent._client.stored_log.completing import complete_log
-from assent._client.stored_log.derived import reset_derived
 from assent._client.stored_log.downloading import Download
 from assent._client.stored_log.events import WebhooksUnsettled
 from assent._client.stored_log.faults import explained, not_kept
@@ -26,6 +24,8 @@ from assent._client.stored_log.role import (
     write_role,
 )
 from assent._client.stored_log.uploader import Uploader, forget_uploader, restart_uploader
+from assent._client.takeover.completing import complete_log
+from assent._client.takeover.derived import reset_derived
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
 from cluster.io.state_store.findings import Code, StoreFault
@@ -45,7 +45,7 @@ _CONFLICTS, _FAILURES = 200, 2
 
 
 def begin_as_writer(uploader: Uploader, progress: Progress) -> None:
-    """Do the work of `keeping.begin`."""
+    """Do the work of `starting.begin`."""
     datadir = uploader.datadir
     try:
         return uploader.keep(None, fresh=True)

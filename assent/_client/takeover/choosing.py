@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 
 from msgspec.structs import replace
 
-from assent._client.keeping import role_file, uses_store
+from assent._client.keeping import uses_store
 from assent._client.stored_log.comparing import compare
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import record_leaving
@@ -16,10 +16,13 @@ from assent._client.stored_log.own_acts import apply_acts, hold_record
 from assent._client.stored_log.publishing import extend, publish
 from assent._client.stored_log.remote import Remote, last_writer, local_log, upload_lock
 from assent._client.stored_log.role import Role, new_writer, place_of, read_role, standby_text, write_role
-from assent._client.stored_log.taking import take_log
 from assent._client.stored_log.uploading import Uploads
+from assent._client.takeover.completing import complete_log
+from assent._client.takeover.taking import take_log
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused, StateError
+from cluster.io.state_store.batches import Position
+from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.mark_file import MARK_NAME, MarkFile
@@ -64,7 +67,7 @@ def renew_store(remote: Remote, confirm: Callable[[int], bool], progress: Progre
         stored = compare(remote, remote.marks.read().head)
         if stored.has_more:
             raise _has_more(remote, is_readable=stored.position is not None)
-        publish(remote, stored.inventory, progress)
+        _upload_all(remote, stored.inventory, progress)
 
 
 def leave_store(datadir: DataDir) -> None:
@@ -77,7 +80,7 @@ def leave_store(datadir: DataDir) -> None:
             record_leaving(datadir, party.store, party.config.state_store)
         (datadir.path / MARK_NAME).unlink(missing_ok=True)
         store_state_store(datadir, None)
-        role_file(datadir).unlink(missing_ok=True)
+        datadir.store_role_file.unlink(missing_ok=True)
         fsync_directory(datadir.path)
 
 
@@ -89,10 +92,10 @@ def _turn_on(remote: Remote, progress: Progress) -> None:
         if stored.position is None:
             if stored.has_more:
                 raise _has_more(remote, is_readable=False)
-            publish(remote, stored.inventory, progress)
+            _upload_all(remote, stored.inventory, progress)
             return
         if not stored.has_more and writer is not None and writer.place == place_of(remote.datadir):
-            extend(remote, stored.position, progress)
+            _upload_all(remote, stored.position, progress)
             return
         _switch(remote, Role.BEHIND, Mark())
     take_log(remote, progress)
@@ -121,9 +124,9 @@ def _move(remote: Remote, progress: Progress) -> None:
             _switch(remote, Role.WRITER, mark)
             raise StoreFault(Code.STALE, f"it lacks some of the {mark.head.height:,} confirmed records")
         elif stored.position is None:
-            publish(remote, stored.inventory, progress)
+            _upload_all(remote, stored.inventory, progress)
         else:
-            extend(remote, stored.position, progress)
+            _upload_all(remote, stored.position, progress)
     take_log(remote, progress)
 
 
@@ -171,3 +174,13 @@ def _has_more(remote: Remote, *, is_readable: bool) -> StateError:
         f"state store {remote.store.where} has records that this log lacks, so nothing was changed; {advice}",
         code="store-ahead",
     )
+
+
+def _upload_all(remote: Remote, start: Inventory | Position, progress: Progress) -> None:
+    """Complete the log, and write it over what an inventory lists, or after a position."""
+    with opened(remote.datadir, "client") as party:
+        complete_log(party, remote.keys, progress)
+    if isinstance(start, Position):
+        extend(remote, start, progress)
+    else:
+        publish(remote, start, progress)

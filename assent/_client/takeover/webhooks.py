@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from assent._client.deliveries.recorded import settle_webhooks
-from assent._client.keeping import NotKept, begin, kept_client
+from assent._client.keeping import NotKept, kept_client
 from assent._client.service_config import service_file
+from assent._client.takeover.starting import begin
 from assent.events import Progress
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Keys

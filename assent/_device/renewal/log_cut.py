@@ -9,8 +9,8 @@ from itertools import islice
 from assent._client.stored_log.arrivals import forget_arrivals, head_before
 from assent._client.stored_log.downloading import replace_log, set_log_aside
 from assent._client.stored_log.events import LogCut
-from assent._client.stored_log.late_loop_outs import late_loop_outs
 from assent._client.stored_log.remote import has_head
+from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.copying import remove_with_logs

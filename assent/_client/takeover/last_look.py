@@ -8,7 +8,7 @@ from queue import Empty, SimpleQueue
 
 from assent._client.stored_log.remote import Remote, has_head, local_log
 from assent._client.stored_log.role import Role, read_role
-from assent._client.stored_log.taking import take_over
+from assent._client.takeover.taking import take_over
 from assent.events import Progress
 from cluster.errors import ClusterError, Waiting
 from cluster.io.state_store.findings import StoreFault
