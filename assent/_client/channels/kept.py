@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.keeping import keep
+from assent._client.keeping import is_kept, keep, uses_store
 from assent._client.payment_state.ledger import Ledger
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import read
@@ -12,7 +12,7 @@ __all__ = ["has_store", "indexed_height", "is_kept_to", "keep_ledger", "never_co
 
 def has_store(ledger: Ledger) -> bool:
     """Return True if the wallet's client has a state store."""
-    return False
+    return ledger.party is not None and uses_store(ledger.party.datadir)
 
 
 def indexed_height(ledger: Ledger) -> int:
@@ -22,7 +22,7 @@ def indexed_height(ledger: Ledger) -> int:
 
 def is_kept_to(ledger: Ledger, height: int) -> bool:
     """Return `is_kept` for the wallet's client. This never waits."""
-    return True
+    return ledger.party is None or is_kept(ledger.party.datadir, height)
 
 
 def keep_ledger(ledger: Ledger, *, fresh: bool = False) -> None:
