@@ -13,10 +13,10 @@ from msgspec.structs import replace
 from assent._client.keeping import NotKept, unlock_store, uses_store
 from assent._client.members.known import node_beside
 from assent._client.takeover.starting import begin
+from assent._device.members.client_proposal import keys_text, open_proposal, succession
 from assent._device.processes.processes import parties_of
 from assent._device.renewal.client_key import admitting_board, change_client_key, check_source, make_next_key
 from assent._device.renewal.client_plan import KeyPlan, read_plan
-from assent._device.renewal.client_proposal import keys_text, open_proposal, succession
 from assent._device.renewal.retiring import new_key_news
 from assent._device.system_services.installing import is_installed
 from assent.cli.call import Call

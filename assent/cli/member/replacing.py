@@ -71,7 +71,7 @@ def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> 
 
 
 def _replace_client_key(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
-    from assent._device.renewal.client_proposal import read_keys
+    from assent._device.members.client_proposal import read_keys
     from assent.cli.member.client_key import propose_keys, renew_client, theft_time
 
     options.check_not_for_nodes()
