@@ -16,7 +16,8 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
-from assent._device.renewal.companions import _change_keys, share_board
+from assent._device.renewal.client_records import pass_on_everything
+from assent._device.renewal.companions import share_board, write_keys
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import ChannelWorker
@@ -178,7 +179,8 @@ class Client(Purse):
         assert cluster.run(lambda: all(cluster.board(n).linked(proposal_id) for n in cluster.node_names))
         with opened(self.datadir) as party:
             share_board(cluster.board("node0"), party)
-            _change_keys(party, member, seed, self.datadir.seed_file.read_bytes())
+            pass_on_everything(party, self.keys, keys)
+            write_keys(party, member, seed, self.datadir.seed_file.read_bytes())
         self.keys, cluster.seats["client"].identity = keys, keys.identity()
         cluster._senders.pop("client", None)
         cluster.wait(lambda: cluster.hosted().parts.log.is_working and cluster.connection is not None)
