@@ -19,8 +19,7 @@ from cluster.process.service_replies import client_beside
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelayReply
-from cluster.protocol.requests.phone_requests import addressee_of, is_harmless, unknown_device
-from cluster.protocol.roster.serving_client import clients_called
+from cluster.protocol.requests.phone_requests import addressee_of, answering_keys, is_harmless, unknown_device
 
 __all__ = ["ServiceRouter"]
 
@@ -47,14 +46,16 @@ class ServiceRouter:
         """Pass a device's signed request to the client that it names, and return the signed answer."""
         if len(request) > MAX_RELAYED_BYTES:
             raise unknown_device()
-        name = addressee_of(request, self._roster)
+        clients = answering_keys(request, self._roster)
+        is_named = bool(addressee_of(request, self._roster))
         failure: ClusterError = _not_running()
-        for service in self._awaited_services(name):
+        for service in self._awaited_services(clients, is_named=is_named):
             try:
                 return service(request)
             except Waiting:
                 raise Waiting(
-                    "the wallet is still syncing with the chain; try again later", code="syncing"
+                    "the wallet is busy, syncing with the chain or waiting for its state store; try again later",
+                    code="syncing",
                 ) from None
             except StateError:
                 pass
@@ -65,24 +66,25 @@ class ServiceRouter:
                 break
         raise failure
 
-    def _awaited_services(self, name: str) -> list[Callable[[bytes], bytes]]:
+    def _awaited_services(self, clients: list[bytes], *, is_named: bool) -> list[Callable[[bytes], bytes]]:
         for _ in range(OFFER_LOOKS):
-            if services := list(self._services(name)):
+            if services := list(self._services(clients, is_named=is_named)):
                 return services
             time.sleep(_LOOK_EVERY_S)
         return []
 
-    def _services(self, name: str) -> Iterator[Callable[[bytes], bytes]]:
+    def _services(self, clients: list[bytes], *, is_named: bool) -> Iterator[Callable[[bytes], bytes]]:
         """Yield the services to try. One that runs elsewhere has taken over, which the local one may not know yet."""
-        clients = [client.identity for client in clients_called(self._roster, name)]
+        local = client_beside(self._datadir)
+        identity = own_identity_beside(local.database)
         for client in clients:
             for service in self._remote.offered(client, system_clock().monotonic_ms):
                 yield partial(self._call_remote, service)
-        local = client_beside(self._datadir)
-        identity = own_identity_beside(local.database)
+            if client == identity:
+                yield partial(_call_local, local)
         # The sandbox hides the files of a client that has no node. Its service refuses another client's calls itself.
         is_hidden = not identity and local.control_socket.exists()
-        if identity in clients or is_hidden or not name:  # an older device among several clients names none
+        if is_hidden or not is_named:  # an older device among several clients names none
             yield partial(_call_local, local)
 
     def _call_remote(self, service: RemoteService, request: bytes) -> bytes:

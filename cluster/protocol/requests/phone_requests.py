@@ -69,7 +69,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Token,
 )
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.roster.serving_client import default_client
+from cluster.protocol.roster.serving_client import clients_called, default_client
 from curve import tagged_hash
 
 MAX_HISTORY = 100
@@ -170,6 +170,19 @@ def addressee_of(question: bytes, roster: Roster) -> str:
     return CALLED_CLIENT.get(_unverified(question)) or default_client(roster)
 
 
+def answering_keys(question: bytes, roster: Roster) -> list[bytes]:
+    """Return the identity keys that may answer a signed request, the best first. Raises as `addressee_of` does.
+
+    A replaced key may be stolen, so it answers only for a wallet that still keeps it. Only one key answers a
+    confirmation, or a coordinator could show one's refusal of a payment that the other has stored.
+    """
+    request = _unverified(question)
+    named = [client.identity for client in clients_called(roster, addressee_of(question, roster))]
+    counted = [key for key in named if roster.counts_in(key, request.wallet_id)]
+    keys = list(dict.fromkeys(counted[:1] + named[:1]))
+    return keys[:1] if needs_owner(request.wish) else keys
+
+
 def is_harmless(question: bytes) -> bool:
     """Return True if a signed request neither starts nor stops a payment. Raises as `addressee_of` does."""
     return not needs_owner(_unverified(question).wish)
@@ -229,8 +242,7 @@ def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Re
     """Verify a reply of any kind, also a failure. Raise PeerError unless the client that was asked signed it."""
     try:
         signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
-        client = roster.client(signed.sender)
-        if client is not None and client.name == addressee_of(question, roster):
+        if signed.sender in answering_keys(question, roster):
             return signed.sender, decode(signed.body, _Answer).result
     except (ValueError, BadSignatureError):
         pass

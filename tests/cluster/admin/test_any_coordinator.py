@@ -1,6 +1,7 @@
 """A device's call reaches one client's wallet service through any coordinator, and only that client answers it."""
 
 import os
+from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 
@@ -44,9 +45,9 @@ DONE, STALE = Token(bytes(16)), Failed("state", "stale-draft", "stale-draft")
 
 
 class Paired(MemberWorld):
-    """Two coordinators and three clients. `services` are further processes of the clients."""
+    """Two coordinators and four clients. `services` are further processes of the clients."""
 
-    clients = (WEB, HOME, "node1-client")
+    clients = (WEB, HOME, "node1-client", "client")
 
     def __init__(self):
         self.services = []
@@ -86,8 +87,8 @@ class Paired(MemberWorld):
     def offered(self, coordinator="relay"):
         return self.remote(coordinator).offered(self.key(HOME), self.now.monotonic_ms)
 
-    def question(self, wish=READ, client=HOME, device="node1"):
-        request = addressed_to(PhoneRequest(NO_ID, self.entropy()[:16], wish), client, self.roster)
+    def question(self, wish=READ, client=HOME, device="node1", wallet_id=NO_ID):
+        request = addressed_to(PhoneRequest(wallet_id, self.entropy()[:16], wish), client, self.roster)
         return write_phone_request(request, self.seats[device].identity, self.roster)
 
     def pass_on(self, question, coordinator="relay"):
@@ -333,6 +334,42 @@ def test_a_successor_is_believed_in_place_of_the_client_that_it_replaces(world):
     )
     with raises_code(PeerError, "malformed-reply"):
         open_result(write_result(DONE, question, world.seats[HOME].identity), question, roster)
+
+
+@pytest.fixture
+def half_replaced(world):
+    """Replace the client in the first wallet, while a 3-of-3 keeps its old key. Return both wallets' ids."""
+    hot = world.make_wallet().wallet_id
+    world.t = 3
+    cold = world.make_wallet(1, "cold").wallet_id
+    changed(world, world.edits(world.newcomer("heir", "client", name=HOME, replaces=HOME)))
+    assert [world.node("node1").roster.counts_in(world.key(HOME), each) for each in (hot, cold)] == [
+        False,
+        True,
+    ]
+    return hot, cold
+
+
+def test_a_replaced_key_is_believed_only_in_the_wallet_that_keeps_it(world, half_replaced):
+    def believed(wallet_id, wish):
+        question = world.question(wish, wallet_id=wallet_id)
+        for seat in (HOME, "heir"):
+            with suppress(PeerError):
+                answer = write_result(STALE, question, world.seats[seat].identity)
+                open_result(answer, question, world.node("node1").roster)
+                yield seat
+
+    hot, cold = half_replaced
+    assert [*believed(hot, READ)] == [*believed(hot, CONFIRM)] == ["heir"]
+    assert ([*believed(cold, READ)], [*believed(cold, CONFIRM)]) == ([HOME, "heir"], [HOME])
+
+
+def test_a_replaced_key_gets_only_the_calls_of_the_wallet_that_keeps_it(world, half_replaced, router):
+    world.serve()
+    router.local = "heir"
+    for wish in (READ, CONFIRM):
+        answers = [router.call(world.question(wish, wallet_id=each)) for each in half_replaced]
+        assert answers == [b"local", b"remote"]
 
 
 def test_only_its_owner_turns_a_device_to_another_client(world, tmp_path):
