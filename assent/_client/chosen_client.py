@@ -97,7 +97,9 @@ def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
             )
         case _:
             return RelayError(
-                f"the wallet service on {host} is busy or syncing; try again", code="service-busy"
+                f"the wallet service on {host} is busy, syncing or waiting for its state store; try again, "
+                "or see `assent status` there",
+                code="service-busy",
             )
 
 

@@ -27,9 +27,19 @@ def reject_node(datadir: DataDir) -> None:
     """Raise ConfigError if `datadir` belongs to a node. The error says on which device to run the command instead."""
     if read_config(datadir).role == "node":
         advice = _advice_if_suspended(datadir) or f"run this command on {client_device(datadir)}"
+        hint = " (`assent client use NAME` lets it ask one)" if _asks_no_client(datadir) else ""
         raise ConfigError(
-            f"{datadir.path}: this device is a signing node without a client; {advice}", code="wrong-role"
+            f"{datadir.path}: this device is a signing node without a client{hint}; {advice}",
+            code="wrong-role",
         )
+
+
+def _asks_no_client(datadir: DataDir) -> bool:
+    from assent._client.chosen_client import chosen_client  # imported late: only an error needs it
+
+    with suppress(ClusterError):
+        return not chosen_client(datadir) and first_client(roster_of_node(datadir)) is None
+    return False
 
 
 def _advice_if_suspended(datadir: DataDir) -> str:

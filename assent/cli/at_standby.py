@@ -11,8 +11,10 @@ from cluster.io.storage.datadir import DataDir
 
 __all__ = ["acting_party"]
 
-_RELAYED = frozenset({"balance", "history", "payees", "payments", "receive", "pay", "bump", "cancel"})
-"""The commands that a node's device sends to the writer."""
+_RELAYED = frozenset(
+    {"balance", "history", "payees", "payments", "receive", "pay", "bump", "cancel", "client use"}
+)
+"""The commands that a node's device sends to the writer, and the one that names it."""
 
 
 def acting_party(named: Path | None, client: DataDir) -> DataDir:

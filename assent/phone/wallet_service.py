@@ -1,4 +1,4 @@
-"""Answers the signed requests of phones and of nodes' owners, on the device that ran `assent start`."""
+"""Answers the signed requests of phones and of nodes' owners, at the client that serves them."""
 
 from __future__ import annotations
 
@@ -315,14 +315,15 @@ def _entry_of(party: Party, wallet_id: bytes) -> Proposed:
         if entry.charter.wallet_id == wallet_id:
             return entry
     raise StateError(
-        "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
+        "the client that this device asks does not have this wallet yet; run `assent wallet take` there",
         code="unknown-wallet",
     )
 
 
 def _not_a_payer(name: str) -> Refused:
     return Refused(
-        f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
+        f"{name} may not pay from this wallet; see `assent client allow` on the client's computer, "
+        "and `door.payers` in the coordinator's config.yaml",
         code="not-a-payer",
     )
 

@@ -95,7 +95,8 @@ def test_ctrl_c_does_not_advise_repeating_a_bump_that_was_broadcast(pocket, monk
 def test_a_node_names_the_client_to_use(pocket, last_error, command, is_running):
     with pocket.home.running() if is_running else nullcontext():
         assert (run([*command, "--datadir", "node0"]), last_error()) == (3, "wrong-role")
-    assert pocket.capsys.readouterr().err.endswith("run this command on client\n")
+    error = pocket.capsys.readouterr().err
+    assert error.endswith("run this command on client\n") and "`assent client use" in error
 
 
 def test_a_node_without_a_backend_says_that_its_balance_is_unknown(pocket, monkeypatch):

@@ -7,8 +7,10 @@ from worlds.btcd import MINER
 from worlds.counter import Counter
 from worlds.homely import PASS
 from worlds.pairings import raises_code
+from worlds.standbys import Computers
 from worlds.two_offices import Offices
 
+from assent._client.chosen_client import chosen_client
 from assent._client.device_access import device_access, record_gateway_access
 from assent.events import ignore
 from assent.service.devices import DeviceRequests
@@ -103,3 +105,11 @@ def test_the_gateways_payers_bind_the_client_on_a_machine_without_that_coordinat
         record_gateway_access(party)
         shutil.rmtree(coordinator.root)
         assert (device_access(party), party.store.height) == ((True, ("node1",)), height)
+
+
+def test_a_node_with_a_standby_beside_it_names_the_client_that_it_asks(tmp_path, monkeypatch, capsys):
+    at = Computers(tmp_path, monkeypatch, capsys)
+    at.home.lay_down()
+    at.with_standby(at="node0")
+    at("node0", "client", "use", "client", "--yes", passphrase=())
+    assert chosen_client(at.home.datadir) == "client"
