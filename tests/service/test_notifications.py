@@ -17,9 +17,11 @@ from worlds.btcd import MINER
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 from worlds.receiver import Receiver, receiving
+from worlds.stored_clients import Faults, restart, turn_on
 
 from assent._client.payment_state.event_log import EventDeposit, EventType, WalletEvent
 from assent._client.service_config import parse_service_config
+from assent._client.stored_log.uploader import forget_uploader
 from assent.service.delivery import channels
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.delivery.notices import event_notice
@@ -162,6 +164,24 @@ def test_a_request_is_announced_once_ntfy_is_back_and_before_other_events(make: 
     assert "needs a reply" in request
     assert "a deposit of 1,000,000 sat is confirmed" in deposit
     assert set(notified.pocket.troubles()) == {"not-delivered"}
+
+
+def test_a_cancellation_is_announced_while_the_store_is_down_and_other_news_wait(
+    make: Make, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notified, faults = make(more="events: [payment.cancelling]"), Faults().install(monkeypatch)
+    pocket, keys = notified.pocket, notified.pocket.world.keys["client"]
+    payment = notified.pay()
+    notified.approve("node0", "node1")
+    assert notified.serve(3) == []
+    turn_on(pocket.datadir, keys, pocket.world.roster.cluster_id, tmp_path / "store")
+    faults.is_down = True
+    pocket("cancel", payment["id"], "--fee", "5sat/vB", "--wait", "0s", fails=5)
+    restart(pocket.datadir, keys)
+    assert ["needs a reply" in text for text in notified.serve(5)] == [True]
+    faults.is_down = False
+    assert ["needs a reply" in text for text in notified.serve(3)] == [True, False]
+    forget_uploader(pocket.datadir)
 
 
 def test_a_failing_command_is_tried_three_times(make: Make, tmp_path: Path) -> None:

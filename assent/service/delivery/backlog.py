@@ -50,9 +50,11 @@ class Backlog:
         is_saved = self._saved == Position(self._read, self.failing_since_ms)
         return is_saved and not self.events and self._log.latest() == self._read
 
-    def read(self) -> None:
-        """Add new events from the log, until there are `READ_AHEAD` or no more that the state store confirms."""
-        while len(self.events) < READ_AHEAD and (page := self._next_page()) and self._is_kept(page):
+    def read(self, *, only_kept: bool = True) -> None:
+        """Add new events from the log, until there are `READ_AHEAD` or no more. `only_kept` applies `is_kept`."""
+        while len(self.events) < READ_AHEAD and (page := self._next_page()):
+            if only_kept and not self.is_kept(page):
+                return
             self.events.extend(filter(self._is_wanted, page))
             self._read = page[-1].cursor
 
@@ -71,7 +73,8 @@ class Backlog:
             self._store.store_position(position)
             self._saved, self._save_at = position, time.monotonic() + _SAVE_EVERY_S
 
-    def _is_kept(self, events: list[WalletEvent]) -> bool:
+    def is_kept(self, events: list[WalletEvent]) -> bool:
+        """Wait for the state store, and return True if it confirms the records behind these events."""
         if time.monotonic() < self._ask_store_at:
             return False
         try:

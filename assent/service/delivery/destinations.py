@@ -132,7 +132,8 @@ class Destination:
 
     def step(self) -> bool:
         """Give each wallet a turn, and return True if more can be sent at once. Errors are reported, not raised."""
-        if self._gate.is_on and not is_kept(self._shared.datadir, 0):  # an old copy has old webhooks too
+        is_recorded = isinstance(self._entry, WebhookConfig) and self._gate.is_on
+        if is_recorded and not is_kept(self._shared.datadir, 0):  # an old copy has old webhooks too
             self.is_at_rest = False
             return False
         wallets, has_more = self._wallets(), False

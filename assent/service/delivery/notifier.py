@@ -82,7 +82,8 @@ class Notifier:
         if time.monotonic() < self._resume_at:
             return False
         backlog = self._backlog
-        backlog.read()
+        # A request that nodes ask about has left already. If it is a cancellation, it must not wait for the store.
+        backlog.read(only_kept=False)
         waiting = (event for event in backlog.events if event.cursor not in self._done)
         has_sent = False
         try:
@@ -132,6 +133,8 @@ class Notifier:
             self._announce(event, asking)
             return True
         if self._is_news(event):
+            if not self._backlog.is_kept([event]):
+                return False
             notice_of = late_deposit_notice if self._is_late_deposit(event) else event_notice
             self._deliver(notice_of(event, amounts=self._config.amounts))
             return True
