@@ -53,6 +53,7 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
 from assent._client.tokens.connections import AppLimits, create_connection
 from assent._client.tokens.tokens import TokenOrder, parse_scopes
+from assent._client.unpaid_reports import confirmed_export, confirming_absence
 from assent._orders import Payees, check_payees, completed, fee_of, intending_of, order_of, way_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
@@ -162,7 +163,7 @@ class Wallet(WalletAccess):
     def payment(self, payment: str, *, sync: bool = True) -> PaymentInfo:
         """Return the payment with this key, whole id or whole txid, or raise UsageError (`unknown-payment`)."""
         check_type(str, payment=payment)
-        with self._reading(sync) as wallet:
+        with confirming_absence(self._datadir), self._reading(sync) as wallet:
             with all_wallets(wallet.ledger) as wallets:
                 name, payment_id = wallets.named(payment, is_exact=True)
             with wallet_beside(wallet, name) as holder:
@@ -177,7 +178,7 @@ class Wallet(WalletAccess):
         if not callable(getattr(file, "writelines", None)):
             raise TypeError(f"file must be an open text file, not {type(file).__name__}")
         with self._reading(sync) as wallet, closing(csv_lines(wallet, with_unpaid=with_unpaid)) as lines:
-            file.writelines(lines)
+            file.writelines(confirmed_export(wallet, lines) if with_unpaid else lines)
 
     def channels(self) -> tuple[ChannelWallet, ...]:
         """Return this client's channel wallets with their Lightning channels, whichever wallet this is.

@@ -22,6 +22,23 @@ _NeverWaiting = (
 )  # fmt: skip
 """The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
 
+_CANCELLATION_OBSTACLES = frozenset(
+    {
+        "backend-unreachable",
+        "cancel-whole-batch",
+        "coin-unavailable",
+        "dependent-payment",
+        "funding-not-replaceable",
+        "intent-needed",
+        "invalid-fee-rate",
+        "not-own-payment",
+        "reads-only",
+        "refund-not-replaceable",
+        "replacement-fee-too-low",
+    }
+)
+"""The errors that tell an owner how else to cancel a payment, and do not say that it has ended."""
+
 _UNCONFIRMED = "the state store does not answer, so this status is not confirmed"
 _STOP_UNCONFIRMED = (
     "it is stopped here, but the state store does not confirm that now; do not pay it again yet"
@@ -49,6 +66,9 @@ def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Fu
 
 def _advances_cancellation(wish: Wish, result: Result) -> bool:
     """Return True for the answers that a device needs to confirm and approve a cancellation."""
+    if isinstance(result, payloads.Failed) and isinstance(wish, payloads.DraftCancel):
+        is_stopped = result.payment is not None and result.payment.status in NOT_PAID
+        return result.code in _CANCELLATION_OBSTACLES and not is_stopped
     if isinstance(result, payloads.Drafted) and isinstance(wish, payloads.DraftCancel):
         return bool(result.psbt) or (result.payment is not None and result.payment.status not in NOT_PAID)
     return isinstance(result, payloads.Accepted | payloads.Standing) and result.payment.status == "cancelling"

@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
+from assent._client.unpaid_reports import confirmed_export
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import fetch_public_receipts, warn_of_stale_channels
 from assent.cli.money.options import is_approver, wallet_option, watching
@@ -43,7 +44,8 @@ def export(
     """Write the wallet's books as CSV, for a spreadsheet or an accounting program.
 
     Each deposit and each payee has a row, with its name, note, approvers and the running balance. Amounts are in sat.
-    The passphrase only serves to fetch the receipts of public routes while the wallet service does not run.
+    While the wallet service does not run, the passphrase serves to fetch the receipts of public routes, and to have
+    a state store confirm the rows of --all.
 
     \b
     Examples:
@@ -63,6 +65,8 @@ def export(
         fetch_public_receipts(call, synced)
         warn_of_stale_channels(call, synced)
         lines = csv_lines(synced, period, with_unpaid=with_unpaid)
+        if with_unpaid:
+            lines = confirmed_export(synced, lines)
         if out is not None:
             result = write_csv(lines, out, replace=force)
             call.output.give(result, f"{out}: {result.rows:,} row{'' if result.rows == 1 else 's'}")

@@ -19,6 +19,7 @@ from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
 from assent._client.state import SyncedWallet
+from assent._client.unpaid_reports import confirming_absence
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_channels
 from assent.cli.client import client_datadir, terminal_keys
@@ -130,7 +131,8 @@ def _unlocked(call: Call, wallet: SyncedWallet) -> ClientSession:
 def _read_payments(
     call: Call, wallet: str, name: str, most: int, *, asks_all: bool
 ) -> tuple[list[PaymentInfo], str]:
-    with named_wallet(call.output.report, client_datadir(call), wallet, name or None) as synced:
+    client = client_datadir(call)
+    with confirming_absence(client), named_wallet(call.output.report, client, wallet, name or None) as synced:
         holdings.resend(synced)
         if not look_for_payments(_unlocked(call, synced) if asks_all else None, synced) and not name:
             call.output.talk(

@@ -1,5 +1,6 @@
 """No reply of the wallet service or the dashboard says more than the state store has confirmed."""
 
+import io
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -12,6 +13,7 @@ from worlds.served import FRIEND
 from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
 from worlds.waiting import eventually
 
+import assent
 from assent._client.keeping import keep_all
 from assent._client.payments.waiting import has_service
 from assent._client.service_config import HttpConfig
@@ -191,6 +193,43 @@ def test_a_cancellation_is_answered_without_the_store(writer, ask):
     restart(writer.datadir, writer.keys)
     assert ask(wishes.GetPayments(payment.id)).payments[0].status == "broadcast"
     assert ask(wishes.ConfirmDraft(ask(wishes.DraftCancel(payment.id)).token)).payment.status == "cancelling"
+
+
+def test_an_owner_learns_without_the_store_why_a_cancellation_cannot_be_drafted(writer):
+    payment = writer.ask_phone(wishes.ConfirmDraft(writer.ask_phone(TRANSFER).token)).payment
+    writer.counter.carries()
+    writer.faults.is_down = True
+    too_cheap = wishes.DraftCancel(payment.id, rate_kvb=2_000)
+    assert writer.ask_phone(too_cheap).code == "replacement-fee-too-low"
+    with fails("replacement-fee-too-low"):
+        writer.ask_dashboard(too_cheap)
+    with fails("store-pending"):
+        writer.ask_phone(wishes.DraftCancel("0" * 32))
+
+
+def test_a_deposed_writer_does_not_deny_a_key_that_its_successor_may_pay(writer):
+    with assent.Wallet.open(writer.datadir.root) as wallet:
+        with fails("unknown-payment"):
+            wallet.payment("bill", sync=False)
+        writer.depose()
+        with fails("not-writer"):
+            wallet.payment("bill", sync=False)
+    assert writer.pocket("payments", "bill", fails=5)["error"]["code"] == "not-writer"
+
+
+def test_an_export_shows_no_withdrawal_that_the_store_lacks(writer, api):
+    payment, file = api.pay("bill")["payment"]["id"], io.StringIO()
+    writer.faults.is_down = True
+    api.post(f"payments/{payment}/cancel", {})
+    with assent.Wallet.open(writer.datadir.root) as wallet:
+        wallet.export(file)
+        with fails("store-pending"):
+            wallet.export(file, with_unpaid=True)
+        assert "withdrawn" not in file.getvalue()
+        assert writer.pocket("export", "--all", "--out", "a.csv", fails=5)["error"]["code"] == "store-pending"
+        writer.faults.is_down = False
+        wallet.export(file, with_unpaid=True)
+    assert "withdrawn" in file.getvalue()
 
 
 def test_an_address_waits_also_in_a_replay_and_holds_up_no_other_request(writer):
