@@ -22,10 +22,12 @@ from websockets.sync.client import connect
 from worlds.homely import Home
 from worlds.nwc import INFO, NOTIFICATION_44, REQUEST, RESPONSE, NwcApp
 from worlds.paper_money import a_home
-from worlds.stored_clients import Faults, turn_on
+from worlds.stored_clients import Faults, copy_of, turn_on
 from worlds.waiting import PATIENCE_S, eventually
 
+from assent._client.keeping import keep_all
 from assent._client.public_config import PublicConfig
+from assent._client.takeover.starting import begin
 from assent._client.tokens import tokens
 from assent._client.tokens.connections import AppLimits, Connections, create_connection
 from assent._client.tokens.tokens import TokenOrder, revoke_token
@@ -443,3 +445,23 @@ def test_no_link_works_before_the_store_has_answered(tmp_path, monkeypatch: Patc
             site.app(link)
         faults.is_down = False
         assert site.app(link).call("get_info")
+
+
+def test_a_restored_folder_does_not_revive_a_link(tmp_path, monkeypatch: Patch) -> None:
+    home = a_home(tmp_path)
+    with Site(home, monkeypatch) as site:
+        revoked, valid = site.link(), site.link()
+        tickets = [site.app(link).url[-32:] for link in (revoked, valid)]
+        turn_on(site.datadir, site.keys, home.world.roster.cluster_id, tmp_path / "store")
+        backup = copy_of(site.datadir, site.keys, tmp_path / "backup")
+        site.revoke(revoked)
+        keep_all(site.datadir)
+
+    def accepted() -> list[bool]:
+        with Site(home, monkeypatch) as restored:
+            return [status_at(f"ws://127.0.0.1:{restored.port}/nwc/{ticket}") == 101 for ticket in tickets]
+
+    copy_of(backup, site.keys, site.datadir.root)
+    assert accepted() == [False, False]
+    begin(site.datadir)
+    assert accepted() == [False, True]
