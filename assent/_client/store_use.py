@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
-__all__ = ["NotKept", "uses_store"]
+__all__ = ["NotKept", "former_stores_file", "uses_store"]
 
 
 class NotKept(Waiting):
@@ -24,3 +26,8 @@ def uses_store(datadir: DataDir) -> bool:
         return False
     config = read_config(datadir)
     return config.role == "client" and config.state_store is not None
+
+
+def former_stores_file(datadir: DataDir) -> Path:
+    """Return the file that exists while a store does not know that the client has left it."""
+    return datadir.path / "state-store.former"

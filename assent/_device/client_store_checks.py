@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
+from assent._client.store_use import former_stores_file
 from assent._client.tokens.tokens import has_expired, read_tokens
 from assent._device.monitoring.client_store import ClientStore
 from assent._device.monitoring.readings import client_store_of
@@ -33,6 +34,13 @@ def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Probl
         return
     if (store := client_store_of(client)) is not None:
         yield from _check_store(store, progress)
+    if (former := former_stores_file(client)).exists():
+        yield Reminder(
+            ProblemCode.FORMER_STORE_OPEN,
+            "a state store does not know that this client has left it, so a standby could take over its old log "
+            "and pay keys again",
+            f"let the wallet service reach that store; if it is gone for good, delete {former}",
+        )
     if store is None or store.role == "writer":
         with suppress(ClusterError):  # reminders must not change the exit code
             yield from _reminders(client, has_store=store is not None)

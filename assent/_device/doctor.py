@@ -97,13 +97,14 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
         problems += copy_problems(Node(datadir))
-    elif config.role == "client":
+    elif config.role == "client" and may_drive(datadir):
         problems += client_problems(datadir)
     problems += [problem for problem in host_problems(datadir) if problem not in problems]
     client = datadir if config.is_client_or_viewer else datadir.beside("client")
     problems += renewal_problems(client)
-    problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
-    problems += _check_hold(client)
+    if may_drive(client):  # a standby's log is old
+        problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
+        problems += _check_hold(client)
     problems += client_store_problems(client, progress)
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)

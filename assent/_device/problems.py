@@ -92,6 +92,7 @@ class ProblemCode(StrEnum):
     RENEWAL_UNFINISHED = "renewal-unfinished"
     NO_CLIENT_STORE = "no-client-store"
     FURTHER_CLIENTS = "further-clients"
+    FORMER_STORE_OPEN = "former-store-open"
     STORE_FAILING = "state-store-failing"
     STORE_NOT_CURRENT = "state-store-not-current"
     STORE_UNSETTLED = "state-store-unsettled"

@@ -89,8 +89,12 @@ def _print_client(call: Call, datadir: DataDir) -> None:
     if (store := _client_store(datadir)) is None:
         _print_cluster(call, datadir)
     elif store.role == "writer" and (not call.passphrase.asks or sys.stdin.isatty()):
-        call.output.talk(store.describe())
-        _print_cluster(call, datadir)
+        try:
+            _print_cluster(call, datadir)
+        except ClusterError:
+            for line in (store.describe(), *store.unsettled):
+                call.output.talk(line)
+            raise
     else:
         name = read_config(datadir).name
         facts: dict[str, object] = {"role": "client", "name": name, "network": datadir.network}

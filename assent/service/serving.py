@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from assent._client.file_watch import FileWatch, wake_log_watches
 from assent._client.keeping import may_drive, unlock_store
+from assent._client.store_use import former_stores_file
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Progress
 from assent.service.call_listener import CallListener
@@ -81,13 +82,17 @@ def serve(
             keys = party.keys(seed)
             if party.roster is not None:
                 check_member(party)
-        if (datadir.path / "state-store.former").exists():
-            from assent.service.store_keeper import tell_former_stores
-
-            Thread(target=tell_former_stores, args=(progress, datadir, keys), daemon=True).start()
+        _start_telling_former_stores(progress, datadir, keys)
         contact = _start_keeper(progress, datadir, keys) if watch.has_store else lambda: None
         if not watch.has_changed():
             _drive(progress, datadir, keys, contact, on_ready, lambda: is_stopped() or watch.has_changed())
+
+
+def _start_telling_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    if former_stores_file(datadir).exists():
+        from assent.service.store_keeper import tell_former_stores
+
+        Thread(target=tell_former_stores, args=(progress, datadir, keys), daemon=True).start()
 
 
 def _start_keeper(progress: Progress, datadir: DataDir, keys: Keys) -> Callable[[], StoreContact | None]:
@@ -109,6 +114,7 @@ def _stand_by(
     from assent.service.standby import Standby
 
     unlock_store(datadir, keys)
+    _start_telling_former_stores(progress, datadir, keys)
     with (
         closing(Standby(progress, datadir, keys)) as standby,
         closing(ControlServer(datadir.control_socket, standby.answer)) as server,

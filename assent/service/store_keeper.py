@@ -12,6 +12,7 @@ from assent._client.stored_log.former import close_former
 from assent._device.monitoring.service_status import StoreContact
 from assent.events import Event, Progress
 from assent.service.events import ServiceTrouble
+from assent.service.retrying import Retry
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Keys
 
@@ -77,7 +78,9 @@ class StoreKeeper:
 
 def tell_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None:
     """Keep trying until every store that the client has left knows that."""
+    retry = Retry(_TELL_FORMER_S)
     while untold := close_former(datadir, keys):
         text = "it does not know yet that this client has left, so a standby could take over its old log"
-        progress(ServiceTrouble(f"state store {untold[0]}", "store-pending", text))
-        time.sleep(_TELL_FORMER_S)
+        retry.report(progress, ServiceTrouble(f"state store {untold[0]}", "store-pending", text))
+        retry.postpone()
+        retry.wait()

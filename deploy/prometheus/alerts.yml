@@ -95,6 +95,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The client {{ $labels.name }} has no running writer, or more than one."
+      - alert: AssentActsUnsettled
+        expr: assent_state_store_unsettled == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The writer of {{ $labels.name }} may lack a payment, a cancellation or a revocation."
       - alert: AssentChainBackendDown
         expr: assent_chain_backend_up == 0
         for: 5m

@@ -216,6 +216,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, name: a}
             exp_annotations: {summary: "The client a has no running writer, or more than one."}
+  - name: AssentActsUnsettled
+    interval: 1m
+    input_series:
+      - series: assent_state_store_unsettled{role="service", name="a"}
+        values: 0+0x9 1+0x20
+    alert_rule_test:
+      - {alertname: AssentActsUnsettled, eval_time: 9m, exp_alerts: []}
+      - alertname: AssentActsUnsettled
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: service, name: a}
+            exp_annotations: {summary: "The writer of a may lack a payment, a cancellation or a revocation."}
   - name: AssentChainBackendDown
     interval: 1m
     input_series:

@@ -66,6 +66,7 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
         "client_writer": Metric("1 if this copy of the client is the writer, and 0 on a standby."),
         "state_store_up": Metric("1 if the records reach the state store."),
         "state_store_lag_records": Metric("Records that the state store lacks."),
+        "state_store_unsettled": Metric("1 if `assent store unsettled` lists something on this client."),
     },
     "Nodes whose policy names oracles, and oracles": {
         "oracle_view_fresh": Metric("1 if the wallet's view of the chain is fresh.", ("wallet",)),

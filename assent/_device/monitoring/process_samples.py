@@ -53,6 +53,7 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
 
 def _client_store(store: ClientStore) -> Iterator[Sample]:
     yield Sample("client_writer", store.role == "writer")
+    yield Sample("state_store_unsettled", bool(store.unsettled))
     if store.is_failing or store.is_confirmed:
         yield Sample("state_store_up", not store.is_failing)
     if store.lag_records is not None:

@@ -14,7 +14,11 @@ from worlds.waiting import eventually
 
 from assent._client.keeping import NotKept, keep_all
 from assent._client.store_gate import StoreGate
+from assent._client.stored_log.former import record_leaving
+from assent._client.stored_log.own_acts import hold_record
+from assent._client.stored_log.remote import local_log
 from assent._client.stored_log.uploader import forget_uploader
+from assent._client.takeover.choosing import leave_store
 from assent._client.takeover.starting import begin
 from assent._client.tokens.tokens import revoke_token
 from assent._device.client_store_checks import client_store_problems
@@ -24,14 +28,18 @@ from assent._device.monitoring.service_status import ServiceStatus
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.http.public.server import _issue_as_writer
+from assent.service.retrying import Retry
+from assent.service.serving import serve
 from assent.service.standby import Standby
-from assent.service.store_keeper import StoreKeeper
+from assent.service.store_keeper import StoreKeeper, tell_former_stores
 from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
 from cluster.io.state_store.config import PostgresLocation
 from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
 from cluster.process.party import Party
+from cluster.protocol.records.own import BehindSign
 
 
 @pytest.fixture(scope="module")
@@ -78,6 +86,13 @@ def status(datadir, capsys):
     capsys.readouterr()
     assert run(["status", "--json", "--datadir", str(datadir.root)]) == 0
     return json.loads(capsys.readouterr().out)["client_store"]
+
+
+def doctor(datadir, capsys):
+    capsys.readouterr()
+    exit_code = run(["doctor", "--json", "--datadir", str(datadir.root)])
+    result = json.loads(capsys.readouterr().out)
+    return exit_code, [finding["code"] for finding in result["found"] + result["reminders"]]
 
 
 def test_an_outage_shows_everywhere_and_a_commands_record_is_uploaded_after_it(client, keys, faults, capsys):
@@ -135,9 +150,9 @@ def test_a_writer_that_was_restored_in_its_place_goes_on(client, keys, tmp_path)
     assert client_store_of(client).role == "writer"
 
 
-def test_doctor_only_reminds_of_tokens_without_a_store(plain, keys):
+def test_doctor_only_reminds_of_tokens_without_a_store(plain, keys, capsys):
     token = new_token(plain, keys)
-    assert findings(plain) == [("no-client-store", True)]
+    assert doctor(plain, capsys) == (0, ["no-client-store"])
     revoke_token(plain, token)
     assert findings(plain) == []
 
@@ -145,6 +160,7 @@ def test_doctor_only_reminds_of_tokens_without_a_store(plain, keys):
 def test_doctor_says_that_further_clients_are_outside_the_promises(client, monkeypatch):
     roster = SimpleNamespace(clients=[SimpleNamespace(name="shop", identity=b"other")])
     monkeypatch.setattr(Party, "load_roster", lambda party: setattr(party, "roster", roster))
+    monkeypatch.setattr("assent._device.monitoring.readings.check_member", ignore)
     assert findings(client) == [("further-clients", True)]
 
 
@@ -166,3 +182,42 @@ def test_a_revocation_that_was_set_aside_is_shown(client, keys, tmp_path, capsys
         begin(client)
     assert findings(client) == [("state-store-unsettled", False)]
     assert status(client, capsys)["unsettled"]
+    assert b'assent_state_store_unsettled{name="client",role="service"} 1' in metrics_text([client])
+
+
+def test_doctor_on_a_standby_does_not_report_the_hold_of_its_old_log(client, keys, tmp_path, capsys):
+    with local_log(client) as log:
+        log.append([hold_record(BehindSign.SET_ASIDE)])
+    keep_all(client)
+    assert doctor(client, capsys) == (3, ["programs-held"])
+    assert doctor(standby_of(client, keys, tmp_path / "office"), capsys) == (0, [])
+
+
+def test_doctor_reminds_of_a_store_until_it_knows_that_it_was_left(client, keys, faults, monkeypatch):
+    class AtOnce(Retry):
+        def wait(self):
+            waits.append(findings(client))
+            faults.is_down = len(waits) < 2
+
+    monkeypatch.setattr("assent.service.store_keeper.Retry", AtOnce)
+    waits, logged = [], []
+    faults.is_down = True
+    leave_store(client)
+    assert findings(client) == [("former-store-open", True)]
+    tell_former_stores(logged.append, client, keys)
+    assert (all(waits), len(logged), findings(client)) == (True, 1, [])
+
+
+def test_a_writer_that_has_become_a_standby_still_tells_its_former_store(home, client, keys, tmp_path):
+    outdated = standby_of(client, keys, tmp_path / "outdated")
+    with local_log(client) as log:
+        record_leaving(client, log, read_config(client).state_store)
+    turn_on(client, keys, home.world.roster.cluster_id, tmp_path / "next")
+    take_over(standby_of(client, keys, tmp_path / "office"), keys)
+    with pytest.raises(StateError):
+        begin(client)
+    serve(ignore, client, SimpleNamespace(keys=lambda _: keys), lambda: None, lambda: True)
+    eventually(lambda: not findings(client))
+    with pytest.raises(StateError) as raised:
+        take_over(outdated, keys)
+    assert raised.value.code == "store-left"
