@@ -7,7 +7,6 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from assent._client.keeping import uses_store
 from assent._client.relayed.connection import shares_a_client
 from assent._client.takeover.relaying import relaying_node
 from assent.node import Node, Signer
@@ -24,7 +23,7 @@ __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 class UnlockedTerminal(Struct, frozen=True):
     """The result of `assent unlock`, which lets a terminal act without the passphrase for `duration_s` seconds.
 
-    `can_pay` is False if this device has no client, and shares none. The terminal can then only approve payments.
+    `can_pay` is False if the node has no key with which this device pays. The terminal can then only approve payments.
     """
 
     duration_s: int
@@ -57,7 +56,7 @@ def _can_pay(node: DataDir) -> bool:
     client = node.beside("client")
     if not client.config_file.exists() or relaying_node(client):
         return shares_a_client(node)
-    return not uses_store(client) or lent_keys(client, own_identity_beside(client.database)) is not None
+    return lent_keys(client, own_identity_beside(client.database)) is not None
 
 
 def lock_terminals(node: Node) -> None:

@@ -97,7 +97,6 @@ def stored_token(node: DataDir) -> bytes:
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
     """Return an object that signs through the running node, or None if this terminal has not been unlocked."""
     from cluster.protocol.requests.instructions import (
-        is_instruction,
         sign_instruction,  # imported late: a node never needs it
     )
 
@@ -109,11 +108,10 @@ def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
         return None
     keys = LentKeys(node, read_private(path), public)
     try:
-        signed = sign_instruction(
-            keys, NO_ID, NO_ID, NO_ID
-        )  # authorises nothing, since no cluster has this id
-    except (AuthenticationError, StateError):
-        path.unlink(missing_ok=True)
+        sign_instruction(keys, NO_ID, NO_ID, NO_ID)  # authorises nothing, since no cluster has this id
+    except (AuthenticationError, StateError) as error:
+        # The node lacks the key of a client that has taken over here, but the token still serves for approvals.
+        if error.code not in ("passphrase-required", "no-client-on-device"):
+            path.unlink(missing_ok=True)
         return None
-    # A client that has taken over here has another key than the one that the node derives and lends.
-    return keys if is_instruction(signed, public, NO_ID, NO_ID, NO_ID) else None
+    return keys

@@ -11,7 +11,9 @@ import pytest
 from worlds.homely import Home
 from worlds.policed import FRIENDS
 
+from assent._device import unlocking
 from assent.node import Node
+from cluster.admin.sessions import Sessions
 from cluster.io.storage.datadir import DataDir
 from cluster.process import lending, shells
 from cluster.process.shells import is_shell_running
@@ -70,3 +72,16 @@ def test_a_token_that_the_node_refuses_is_deleted(tmp_path: Path, monkeypatch: p
         assert (lending.lent_keys(client, taken_over), token.exists()) == (None, True)
         Node(home.datadir).lock()
         assert (lent(), token.exists()) == (None, False)
+
+
+def test_a_node_without_a_client_of_its_own_stays_unlocked_for_approvals(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    home, token = Home.make(tmp_path, FRIENDS), tmp_path / "token"
+    for module in (lending, unlocking):
+        monkeypatch.setattr(module, "token_file", lambda _: token)
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *_: Sessions(owner))
+    (tmp_path / "client").rename(home.datadir.root / "client")
+    sign = home.world.keys["node0"].identity().sign
+    with home.running():
+        assert not unlocking.unlock_terminal(Node(home.datadir), 60, lambda: sign).can_pay
+    assert token.exists()
