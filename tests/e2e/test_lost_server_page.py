@@ -79,12 +79,22 @@ def prepare(owners):
         owners("home", line)
     eventually(lambda: settings_in(backup.read_bytes()) != before)
     shutil.copy(backup, owners.root / "backup.json")
+    backup = root_of(owners, "office").backup_file("savings")
+    before = settings_in(backup.read_bytes())
     give, take = steps(PAGE, "Prepare a standby", 2)
     owners("office", take, "--code-file", owners.secret("code", owners("home", give)["code"]), *QUICK)
+    eventually(lambda: settings_in(backup.read_bytes()) != before)
+    # The standby's own seed phrase and backup give no client in the place of the one that it was handed.
+    elsewhere = ("--datadir", str(owners.root / "office-from-backup"), *words_of(owners, "office"))
+    assert not owners("office", "recover --name office --yes --backup", str(backup), *elsewhere)["beside"]
+
+
+def words_of(owners, name):
+    return "--words-file", owners.secret("words", " ".join(owners.people[name].paper.values())), *QUICK
 
 
 def recover(owners):
-    words = ("--words-file", owners.secret("words", " ".join(owners.people["home"].paper.values())), *QUICK)
+    words = words_of(owners, "home")
     elsewhere = ("--datadir", str(owners.root / "from-backup"))
     owners("home", "recover --name home --yes --backup", str(owners.root / "backup.json"), *words, *elsewhere)
     owners("home", "token create shop --scope read", *elsewhere, fails="not-writer")
@@ -127,3 +137,5 @@ def test_the_client_outlives_its_server(owners):
     for line in steps(PAGE, "Settle what", 2):
         assert owners("home", line)["acts"][0]["kind"] == "hold"
     assert owners("office", "receive --key order-1")["address"] == address["address"]
+    owners("office", leave, "--yes")
+    assert leaving_with_home(owners, Exit.LOST) == {"home-coordinator"}

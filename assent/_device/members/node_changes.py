@@ -38,7 +38,7 @@ class Cluster:
     origins: tuple[Origin, ...]
     wall_ms: int
     writer: bytes = b""
-    """The identity of the client whose writer is on the proposer's device, if there is one."""
+    """The identity of the client that pays on the proposer's device, with or without a store, if there is one."""
 
     @classmethod
     def at(cls, voter: Voter) -> Cluster:
@@ -182,8 +182,11 @@ def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
 
 
 def _writer_beside(voter: Voter) -> bytes:
-    if not isinstance(voter, NodeVoter) or not uses_store(client := voter.node.datadir.beside("client")):
+    if not isinstance(voter, NodeVoter):
         return b""
-    from assent._client.stored_log.role import Role, read_role
+    if uses_store(client := voter.node.datadir.beside("client")):
+        from assent._client.stored_log.role import Role, read_role
 
-    return own_identity_beside(client.database) if read_role(client).role is Role.WRITER else b""
+        if read_role(client).role is not Role.WRITER:
+            return b""
+    return own_identity_beside(client.database)

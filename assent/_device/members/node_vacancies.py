@@ -96,7 +96,7 @@ def node_replacement(
     if successor and len(old) != 1:
         raise UsageError("--with names the successor of one other node", code="conflicting-options")
     check_names(*filter(None, [successor]))
-    beside = {node.name: _companions(cluster, node) for node in old}
+    beside = {node.name: _companions(cluster, node, way) for node in old}
     hosts = [name for name, parties in beside.items() if any(m.kind == "coordinator" for m in parties)]
     if len(hosts) > 1 or (hosts and not options.has_client):
         raise UsageError(
@@ -145,8 +145,8 @@ def _without_channel_wallets(board: Board, origins: tuple[Origin, ...]) -> tuple
     return tuple(origin for origin in origins if origin.wallet_id not in barred)
 
 
-def _companions(cluster: Cluster, node: NodeEntry) -> list[Member]:
-    return sorted(cluster.companions(node.identity), key=lambda member: member.kind)
+def _companions(cluster: Cluster, node: NodeEntry, way: Exit) -> list[Member]:
+    return sorted(cluster.companions(node.identity, way), key=lambda member: member.kind)
 
 
 def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit, *, works: bool) -> list[NodeEntry]:
@@ -178,7 +178,9 @@ def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, coordinator: byt
     policies = own_policies(voter.node, cluster.board)
     if not policies:
         raise UsageError("this node has no policy to keep; run `assent policy set` first", code="no-policy")
-    parties = (m for m in _companions(cluster, node) if m.kind == "client" or m.identity == coordinator)
+    parties = (
+        m for m in _companions(cluster, node, Exit.RENEWED) if m.kind == "client" or m.identity == coordinator
+    )
     return Place((_node_seat(node, node.name), *(_seat(m, m.endpoint) for m in parties)), policies)
 
 
