@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 
 from assent._client.client_device import first_client
@@ -18,7 +17,7 @@ from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
 from assent._client.stored_log.role import Role, read_role, standby_text
 from assent._device.datadir import clear_half_made, make_datadir, make_part
-from assent._device.recover.stored_client import become_standby, has_log
+from assent._device.recover.stored_client import become_standby, finds_log
 from assent.events import ignore
 from assent.node import Node
 from cluster.devices.client_wallets import ClientWallets
@@ -97,13 +96,10 @@ def _refuse_standby(client: DataDir) -> None:
 
 def _own_store(node: Config, seed: Seed) -> StoreLocation | None:
     """Return the node's store if this client has a log there, as after the loss of the client's folder."""
-    if node.state_store is not None:
-        location = replace(node.state_store, store_id="")
-        with suppress(
-            ClusterError
-        ):  # a store that is down must not lock the owner out, and the client is held
-            return location if has_log(location, seed.keys(node.network)) else None
-    return None
+    if node.state_store is None:
+        return None
+    location = replace(node.state_store, store_id="")
+    return location if finds_log(location, seed.keys(node.network)) else None
 
 
 def _check_service_is_silent(datadir: DataDir, wallet: str) -> None:

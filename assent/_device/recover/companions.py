@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from assent._client.client_device import first_client
+from assent._client.keeping import uses_store
 from assent._device.datadir import make_datadir
 from assent._device.recover.client import client_records
 from assent._device.recover.common import RecoveryOptions, part_of_entry
@@ -55,6 +56,8 @@ def recover_companions(
         if datadir.seed_file.exists():
             _check_same_party(datadir, entry.identity)
             write_private(datadir.seed_file, seal_seed(seed, passphrase, options.cost))
+            if uses_store(datadir) and not datadir.store_role_file.exists():
+                become_standby(datadir, keys, roster.cluster_id, progress)
             continue
         part = part_of_entry(config, seed, entry)
         own_entry(roster, part)

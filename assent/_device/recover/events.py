@@ -111,7 +111,9 @@ class StandbyNotRestored(Event, frozen=True):
     def describe(self) -> str:
         """Return how to get it back."""
         return (
-            f"This seed phrase does not give client {self.name}; get it again with `assent client standby`."
+            f"This seed phrase does not give client {self.name}; get it again with `assent client standby`.\n"
+            "If no writer is left, give that client's own seed phrase and this node's passphrase to "
+            "`assent recover --role client --from-store WHERE --datadir DATADIR/client`."
         )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -21,7 +21,7 @@ from assent._device.recover.common import (
 from assent._device.recover.companions import recover_companions
 from assent._device.recover.events import EpochRestored, NewWordsNeeded, RestoredFromStore, StoreVerified
 from assent._device.recover.settings import configs_in, restored_config, settings_restored
-from assent._device.recover.stored_client import has_log
+from assent._device.recover.stored_client import finds_log
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
@@ -157,6 +157,8 @@ class _VerifiedStore:
 
 def store_location(where: str, store_id: str, token_file: Path | None, ca_file: Path | None) -> StoreLocation:
     """Parse `--from-store` (a directory or a storage server's URL) and its options. Raise UsageError if invalid."""
+    if not where.strip():
+        raise UsageError("the store's location is empty; give a directory or a URL", code="invalid-url")
     if store_id and not STORE_ID.fullmatch(store_id):
         raise UsageError(
             "--store-id must be 1 to 120 characters from A-Z, a-z, 0-9, `.`, `_` and `-`",
@@ -277,14 +279,13 @@ def _with_client_store(
 ) -> dict[str, Config]:
     """Give the client the node's store if its log is there, unless the node has noted one that still has it."""
     keys, location = seed.keys(roster.network).beside("client"), replace(location, store_id="")
-    if (entry := roster.client(keys.identity().public)) is None or not has_log(location, keys):
+    if (entry := roster.client(keys.identity().public)) is None or not finds_log(location, keys):
         return kept
     config = kept.get("client", Config("client", entry.name, roster.network))
-    with suppress(ClusterError):
-        if config.state_store is not None and has_log(config.state_store, keys):
-            return kept
     # A directory may be mounted elsewhere now. A server that does not answer may have the newer log.
-    if config.state_store is not None and not isinstance(config.state_store, DirectoryLocation):
+    if config.state_store is not None and (
+        not isinstance(config.state_store, DirectoryLocation) or finds_log(config.state_store, keys)
+    ):
         return kept
     return {**kept, "client": replace(config, state_store=location)}
 

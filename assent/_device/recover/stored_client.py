@@ -29,10 +29,20 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import RosterError
 
-__all__ = ["become_standby", "has_log", "recover_stored_client"]
+__all__ = ["become_standby", "finds_log", "recover_stored_client"]
 
 
-def has_log(location: StoreLocation, keys: Keys) -> bool:
+def finds_log(location: StoreLocation, keys: Keys) -> bool:
+    """Return True if the store answers, and has a log for `keys`.
+
+    A store that fails must not lock the owner out. A client that is restored without it is held.
+    """
+    with suppress(ClusterError):
+        return _has_log(location, keys)
+    return False
+
+
+def _has_log(location: StoreLocation, keys: Keys) -> bool:
     """Return True if the owner of `keys` has written to this store. Raise ClusterError if it does not answer."""
     with closing(state_mirror.open_store(location, keys)) as store, suppress(NoSuchKey):
         store.get_object(state_mirror.sealer_of(location, keys).name(HEAD_ROLE))
@@ -49,7 +59,7 @@ def become_standby(datadir: DataDir, keys: Keys, cluster_id: bytes, progress: Pr
         try:
             with closing(Remote.open(datadir, keys)) as remote:
                 take_log(remote, progress)
-        except ClusterError as error:
+        except (ClusterError, ValueError) as error:  # a standby's thief can write any record
             trouble = str(error)
     progress(StandbyRestored(config.name, trouble))
 
@@ -64,7 +74,7 @@ def recover_stored_client(
     """Restore a client that has a seed phrase of its own, from that and its store."""
     seed, where = prompts.seed(), state_mirror.where_of(location)
     candidates = networks if options.network is None else (options.network,)
-    network = next((name for name in candidates if has_log(location, seed.keys(name))), None)
+    network = next((name for name in candidates if _has_log(location, seed.keys(name))), None)
     if network is None:
         raise StateError(
             f"state store {where} has no log for this seed phrase; check the location and the login",
