@@ -20,8 +20,8 @@ _WARNING = (
     "From now on this computer would track its own payments, and that cannot be undone. It does not know the first\n"
     "device's --key values or unsent payments, so check `assent history` before you repeat a payment.\n"
     "Paying still needs a running coordinator. If the first device is only switched off, start it instead.\n"
-    "This is a second client, outside the promise that a key pays only once. If the first has a standby, run\n"
-    "`assent client take-over` there instead (`assent pages survive-a-lost-server`)."
+    "This is a second client, outside the promise that a key pays only once. If the first device is lost, run\n"
+    "`assent client take-over` on its standby, or `assent recover` (`assent pages survive-a-lost-server`)."
 )
 
 
@@ -36,7 +36,7 @@ def client() -> None:
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @kdf_memory_option
 def enable(call: Call, *, yes: bool, kdf_memory: int | None) -> None:
-    """Pay with this computer's own client, because the first device is lost and has no standby.
+    """Pay with this computer's own client, as a second client of the wallet.
 
     A computer that ran `assent join` has a client in the roster, but pays through the first device's wallet service.
     This command switches to its own client. It needs the running node, and refuses while that service answers.
