@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from assent._client.keeping import uses_store
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import close_former
-from assent._client.stored_log.remote import Remote, has_head, local_log
+from assent._client.stored_log.remote import Remote, has_head, last_writer, local_log
 from assent._client.stored_log.role import Role, read_role
 from assent._client.stored_log.unsettled import ActKind, read_acts, write_acts
 from assent._client.takeover.choosing import leave_store, renew_store, use_store
@@ -35,7 +35,7 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.log import Head
 from cluster.protocol.records.writers import NO_TERM, WriterRecord
 
-__all__ = ["ClientStore", "Unsettled", "need_client", "unsettled_acts"]
+__all__ = ["ClientStore", "Unsettled", "need_client", "unsettled_acts", "warn_if_left"]
 
 
 class Unsettled(Struct, frozen=True):
@@ -63,6 +63,14 @@ def unsettled_acts(datadir: DataDir, *, clears: bool) -> list[Unsettled]:
         if clears:
             write_acts(datadir, [replace(act, is_settled=True) for act in acts])
     return [Unsettled(act.kind, act.at_ms, act.text) for act in acts if not act.is_settled]
+
+
+def warn_if_left(remote: Remote, progress: Progress) -> None:
+    """Warn a standby that has just taken a store's log if it could not take over there."""
+    with local_log(remote.datadir) as log:
+        writer = last_writer(log)
+    if writer is not None and writer.term == NO_TERM:
+        progress(Caution(_left_text(remote)))
 
 
 class ClientStore:
@@ -98,6 +106,7 @@ class ClientStore:
         with self.connected(location, cluster_id) as remote:
             check_client_login(remote)
             use_store(remote, progress)
+        warn_if_left(remote, progress)
         self._close_former(progress)
         return StoreSummary(*_summary(remote, remote.marks.read().head))
 
@@ -130,8 +139,9 @@ class ClientStore:
                 with explained(remote.store.where):
                     position = _verified(remote)
                 behind = _behind(remote, position)
-            except StateError as error:
-                if error.code not in {"store-left", *(code.value for code in Code)}:
+                check_client_login(remote)
+            except (ConfigError, StateError) as error:
+                if error.code not in {"store-left", "state-store-shared", *(code.value for code in Code)}:
                     raise
                 finding = StoreFinding(error.code, f"{error.code}: {error}")
         self._close_former(progress)
@@ -176,17 +186,21 @@ def _verified(remote: Remote) -> Position:
         raise StoreFault(Code.STALE, f"it lacks some of the {seen.height:,} records that it had")
 
     def take(batch: Batch) -> None:
-        terms.extend(
-            decode(record.body, WriterRecord).term for record in batch.records if record.kind == "writer"
-        )
+        try:
+            terms.extend(
+                decode(record.body, WriterRecord).term for record in batch.records if record.kind == "writer"
+            )
+        except ValueError:
+            raise StoreFault(Code.DAMAGED, "its log has an invalid record of a writer") from None
 
     position = read_chain(remote.store, remote.writer.sealer, take, is_live=True).position
     if terms[-1:] == [NO_TERM]:
-        raise StateError(
-            f"the writer has left state store {remote.store.where}; name its new one with `assent store use WHERE`",
-            code="store-left",
-        )
+        raise StateError(_left_text(remote), code="store-left")
     return position
+
+
+def _left_text(remote: Remote) -> str:
+    return f"the writer has left state store {remote.store.where}; name its new one with `assent store use WHERE`"
 
 
 def _behind(remote: Remote, position: Position) -> int:

@@ -12,6 +12,7 @@ from assent._device.stores.events import Caution
 from assent.events import Progress
 from cluster.errors import ConfigError, StateError
 from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, VssLocation
+from cluster.io.state_store.protocol import StateStore
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
 from cluster.process.config import read_config
@@ -25,6 +26,7 @@ __all__ = [
     "former_store_ids",
     "has_login",
     "warn_of_shared_directory",
+    "warn_of_shared_login",
 ]
 
 
@@ -74,11 +76,26 @@ def former_store_ids(datadir: DataDir) -> tuple[str, ...]:
     return ()
 
 
-def warn_of_shared_directory(remote: Remote, progress: Progress) -> None:
-    """Warn if the node on this device keeps its copy in the client's directory, which has no logins."""
-    node = node_beside(remote.datadir)
-    other, own = None if node is None else read_config(node).state_store, remote.location
-    if isinstance(other, DirectoryLocation) and isinstance(own, DirectoryLocation) and other.path == own.path:
+def warn_of_shared_login(store: StateStore, own_id: str, progress: Progress) -> None:
+    """Warn if a node's login also has other records. They are sealed, so only the owner knows whose they are."""
+    if isinstance(store, _WithRoles) and set(store.store_ids()) - {own_id}:
+        progress(
+            Caution(
+                f"the login of {store.where} also holds other records; if they are a client's, its standbys can "
+                "damage this node's copy, so give each a login of its own"
+            )
+        )
+
+
+def warn_of_shared_directory(client: DataDir, own: StoreLocation | None, progress: Progress) -> None:
+    """Warn if the node on this device keeps its copy in the client's store `own`, a directory without logins."""
+    node = node_beside(client)
+    other = None if node is None else read_config(node).state_store
+    if (
+        isinstance(other, DirectoryLocation)
+        and isinstance(own, DirectoryLocation)
+        and other.path.resolve() == own.path.resolve()
+    ):
         progress(
             Caution(
                 f"a standby that writes to {own.path} can damage the node's copy there; "

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from assent._client.client_device import roster_of_node
 from assent._client.keeping import unlock_store, uses_store
+from assent._client.members.known import node_beside
 from assent._client.price.source import source_file as price_file
 from assent._client.service_config import parse_service_config, read_service_text, service_file
 from assent._client.stored_log.faults import explained
@@ -19,7 +20,7 @@ from assent._client.stored_log.role import Role, read_role
 from assent._client.takeover.choosing import use_store
 from assent._client.takeover.starting import begin
 from assent._device.datadir import clear_half_made, make_datadir
-from assent._device.stores.client_store import ClientStore
+from assent._device.stores.client_store import ClientStore, warn_if_left
 from assent._device.stores.events import Caution
 from assent._device.stores.handover import Handover, write_handover
 from assent._device.stores.logins import check_client_login, former_store_ids, warn_of_shared_directory
@@ -33,7 +34,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.config_edit import with_key
-from cluster.process.party import opened, own_identity_beside, public_file
+from cluster.process.party import opened, own_identity_beside, public_file, seal_seed
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Head
@@ -57,7 +58,7 @@ def hand_over(client: ClientStore, file: Path, progress: Progress) -> str:
     datadir = client.datadir
     with client.connected() as remote:
         check_client_login(remote)
-        warn_of_shared_directory(remote, progress)
+        warn_of_shared_directory(datadir, remote.location, progress)
     unlock_store(datadir, client.keys)
     begin(datadir, progress)
     with opened(datadir, "client") as party:
@@ -98,7 +99,9 @@ def prepare_standby(
     """
     config, seed = parse_config(handover.config, "the writer's config.yaml"), Seed(handover.seed)
     part, device = read_public_part(handover.public), DataDir.locate(root, config.network)
-    node = device if device.config_file.exists() and read_config(device).role == "node" else None
+    node = (
+        device if device.config_file.exists() and read_config(device).role == "node" else node_beside(device)
+    )
     datadir = device if node is None else node.beside("client")
     is_made = _is_made(datadir, config, part.identity)
     config = read_config(datadir) if is_made else _own_config(config, node, handover.cluster_id)
@@ -106,15 +109,18 @@ def prepare_standby(
     remote = Remote.open(datadir, seed.keys(config.network), config.state_store, handover.cluster_id)
     with closing(remote), explained(remote.store.where):
         check_client_login(remote, handover.former_store_ids)
-        warn_of_shared_directory(remote, progress)
+        warn_of_shared_directory(datadir, remote.location, progress)
         if not remote.look(Head(handover.height, handover.hash))[1]:
             raise StoreFault(Code.STALE, "it lacks records that the writer's store has")
         if not is_made:
             passphrase = passphrase_of(node)
             clear_half_made(datadir)
             make_datadir(datadir, config, seed, part, passphrase, cost)
+        elif node is not None:  # a recovery of only the node may have given that another passphrase
+            write_private(datadir.seed_file, seal_seed(seed, passphrase_of(node), cost))
         _copy_settings(datadir, handover, progress)
         use_store(remote, progress)
+    warn_if_left(remote, progress)
     catch_up_wallets(datadir, None, progress)
     if node is None:
         progress(NO_NODE)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from msgspec import Struct
 
 from assent._client.held_programs import Hold, hold_of
@@ -22,6 +20,7 @@ from assent._device.stores.events import Caution, Step
 from assent.events import Progress
 from cluster.errors import ClusterError
 from cluster.io.state_store.findings import StoreFault
+from cluster.io.state_store.protocol import StoreLoginRefused, StoreUnavailable
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
@@ -49,6 +48,7 @@ class TookOver(Struct, frozen=True):
 def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: bool = False) -> TookOver:
     """Make this directory the writer, with the store's log. This can be repeated."""
     datadir, previous = client.datadir, None
+    was_served = bool(process_at(datadir.control_socket))  # a service restarts itself when its role changes
     with client.connected() as remote:
         if not _is_sound_writer(remote):
             progress(Step(f"taking the client's log from {remote.store.where}"))
@@ -68,7 +68,7 @@ def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: b
             previous=previous,
             records=party.store.height,
             has_node=node_beside(datadir) is not None,
-            service_running=bool(process_at(datadir.control_socket)),
+            service_running=was_served or bool(process_at(datadir.control_socket)),
             held=tuple(hold for wallet_id in wallets.by_id if (hold := hold_of(wallets, wallet_id))),
         )
 
@@ -93,10 +93,13 @@ def _is_sound_writer(remote: Remote) -> bool:
     """Return True if the store takes this directory's log as the writer's, so that none of it need be set aside."""
     if read_role(remote.datadir).role is not Role.WRITER:
         return False
-    with suppress(ClusterError, StoreFault):
+    try:
         with local_log(remote.datadir) as log:
             log.verify(0, log.height)
             writer = last_writer(log)
         Uploads(remote.datadir).upload(remote)
-        return writer is not None and writer.place == place_of(remote.datadir)
-    return False
+    except (StoreUnavailable, StoreLoginRefused):
+        raise  # this says nothing about the log
+    except (ClusterError, StoreFault):
+        return False
+    return writer is not None and writer.place == place_of(remote.datadir)

@@ -14,7 +14,12 @@ from assent._client.stored_log.role import Role, read_role
 from assent._device.state_store import NodeStore, StoreSummary, store_error
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution, Step
-from assent._device.stores.logins import check_separate, has_login
+from assent._device.stores.logins import (
+    check_separate,
+    has_login,
+    warn_of_shared_directory,
+    warn_of_shared_login,
+)
 from assent.events import Progress, ignore
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError, StateError
@@ -84,6 +89,7 @@ def use_on_device(
     if not chosen:
         raise ConfigError(f"{datadir.path}: this device has no {only or 'node or client'}", code="wrong-role")
     summary = role = None
+    may_have_standbys = "client" in parties and uses_store(parties["client"])
     is_shared = len(chosen) == 1 or _can_share(datadir, chosen["client"], location)
     if client := chosen.get("client"):
         summary = ClientStore(client, open_seed).use(location, progress)
@@ -94,7 +100,9 @@ def use_on_device(
     elif "node" in chosen:
         if "client" in parties:
             check_separate(location, read_config(parties["client"]).state_store)
-        _use_for_node(datadir, location, open_seed(datadir))
+        _use_for_node(datadir, location, open_seed(datadir), progress)
+    if may_have_standbys:
+        warn_of_shared_directory(parties["client"], read_config(parties["client"]).state_store, progress)
     return StoreInUse(state_mirror.where_of(location), is_shared and "node" in chosen, summary, role)
 
 
@@ -109,11 +117,12 @@ def _can_share(node: DataDir, client: DataDir, location: StoreLocation) -> bool:
     return not (has_login(location) or location.store_id or is_standby or has_own)
 
 
-def _use_for_node(datadir: DataDir, location: StoreLocation, seed: Seed) -> None:
+def _use_for_node(datadir: DataDir, location: StoreLocation, seed: Seed, progress: Progress) -> None:
     keys, node, config = seed.keys(datadir.network), Node(datadir), read_config(datadir)
     marks = MarkFile(datadir.path, state_mirror.sealer_of(config.state_store or location, keys).owner_tag)
     is_running = node.is_running()
     with closing(state_mirror.open_store(location, keys)) as store:
+        warn_of_shared_login(store, state_mirror.sealer_of(location, keys).store_id, progress)
         try:
             if is_running:
                 _check_beside_running_node(store, location, keys, marks.read())

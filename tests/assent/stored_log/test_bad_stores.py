@@ -118,3 +118,14 @@ def test_writer_and_standby_follow_a_promoted_replica(at):
         at("office", "store", "use", replica.url("wallet"))
         assert not at.take_over("office")["held"]
         assert at.index("office", "b") == index
+
+
+def test_a_node_elsewhere_that_takes_the_clients_login_is_reported_on_both_computers(at, server):
+    at.home.lay_down()
+    url = server.login(new_role())
+    at("client", "store", "use", url)
+    at("node0", "store", "use", url)
+    assert "other records" in at.said
+    at("client", "store", "check", fails="state-store-shared")
+    at("node0", "store", "use", server.login(new_role()))
+    assert "other records" not in at.said

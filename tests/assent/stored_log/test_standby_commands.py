@@ -9,6 +9,7 @@ from assent._client.tokens.tokens import TokenStore
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.takeover import take_over_client
 from assent.events import ignore
+from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed
 
@@ -113,3 +114,39 @@ def test_a_client_with_its_own_seed_phrase_is_recovered_as_a_standby(at):
     at("new", "receive", fails="not-writer")
     assert not at.take_over("new")["held"]
     assert at.index("new", "b") == indexes[1]
+
+
+@pytest.mark.parametrize("datadir", ["node0", "node0/client"])
+def test_preparing_a_standby_again_gives_it_the_passphrase_of_its_node(at, datadir):
+    at.home.lay_down()
+    at("client", "store", "use", "store")
+    words = at.hand_over()
+    at("office", *words, passphrase=("--passphrase-file", "bad"))
+    at.copy("office", "node0/client")  # as after the recovery of only the node, with a new passphrase
+    at(datadir, *words)
+    assert unseal_seed(at.client("node0"), b"correct horse")
+
+
+def test_a_standby_of_a_store_that_the_writer_has_left_is_warned(at):
+    at("client", "store", "use", "store")
+    words = at.hand_over()
+    at("client", "store", "use", "other")
+    for command in (words, ("store", "use", "store")):
+        at("office", *command)
+        assert "has left" in at.said
+    at("office", "store", "use", "other")
+    assert "has left" not in at.said
+
+
+def test_a_writer_keeps_its_log_if_the_store_fails_during_a_needless_takeover(at):
+    at("client", "store", "use", "store")
+    at.faults.lost_answers = 1
+    at.take_over("client", fails=StoreUnavailable.code)
+    assert at.take_over("client")["previous"] is None
+
+
+def test_a_service_that_restarts_for_the_takeover_counts_as_running(at, monkeypatch):
+    service = [1234]
+    monkeypatch.setattr("assent._device.stores.takeover.process_at", lambda _: sum(service))
+    at.with_standby().faults.before_writes.append(service.clear)
+    assert at.take_over("office")["service_running"]

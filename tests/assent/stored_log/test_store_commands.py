@@ -9,6 +9,8 @@ from worlds.standbys import Computers
 from worlds.vss_double import vss_double
 
 from assent._client.keeping import uses_store
+from assent._device.recover.from_store import store_location
+from cluster.errors import UsageError
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.sealing import HEAD_ROLE
 from cluster.process.config import read_config
@@ -145,3 +147,15 @@ def test_records_under_another_key_are_left_alone(at):
     at("client", "store", "use", "store", "--store-id", "taken", fails="store-swapped")
     assert not uses_store(at.client("client"))
     at("node0", "store", "check")
+
+
+def test_an_empty_location_is_not_the_current_directory():
+    with pytest.raises(UsageError):
+        store_location("", "", None, None)
+
+
+def test_a_node_that_joins_a_standbys_directory_is_warned(at):
+    at.home.lay_down()
+    (at.root / "link").symlink_to("store")
+    at.with_standby(at="node0")("node0", "store", "use", "link", "--only", "node")
+    assert "can damage the node's copy" in at.said
