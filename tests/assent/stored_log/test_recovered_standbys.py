@@ -6,6 +6,7 @@ import pytest
 from worlds.standbys import QUICK, Computers
 
 from assent._client.keeping import uses_store
+from assent._client.records import wallets_of_client
 from assent._client.stored_log.remote import Remote
 from assent._device.recover import companions
 from cluster.io.state_store import StoreLoginRefused
@@ -14,8 +15,6 @@ from cluster.process import state_mirror
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import NO_WALLET, Head, Record
-from cluster.protocol.records.own import ClientBehind
-from cluster.protocol.records.table import read
 
 RECOVER = ("recover", "--words-file", "words", "--from-store", "store", *QUICK)
 
@@ -63,7 +62,7 @@ def test_a_store_that_admits_only_the_node_restores_it_with_a_held_client(at, mo
     at("new", *RECOVER)
     assert not uses_store(at.client("new"))
     with opened(at.client("new"), "client") as party:
-        assert any(isinstance(read(record), ClientBehind) for record in party.records)
+        assert wallets_of_client(party).has_forgotten
 
 
 def test_a_ruined_log_of_the_client_is_named_and_stops_no_recovery(at):
